@@ -100,3 +100,6 @@ impl Reader {
         drop(before);
     }
 }
+
+#[cfg(test)]
+mod tests;

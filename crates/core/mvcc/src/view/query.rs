@@ -149,3 +149,53 @@ impl Filter {
             && at_most(self.max_create, meta.create_revision)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::*;
+
+    #[test]
+    fn a_query_has_all_fields_of_its_request() {
+        let request = pb::RangeRequest {
+            key: "a".into(),
+            range_end: "b".into(),
+            limit: 1,
+            revision: 2,
+            sort_order: pb::range_request::SortOrder::Descend as i32,
+            sort_target: pb::range_request::SortTarget::Mod as i32,
+            keys_only: true,
+            min_mod_revision: 3,
+            max_mod_revision: 4,
+            min_create_revision: 5,
+            max_create_revision: 6,
+            ..Default::default()
+        };
+        let query = RangeQuery::from(&request);
+        assert_eq!((query.key_range(), query.limit, query.revision), (KeyRange::new(b"a", b"b"), 1, 2));
+        assert_eq!((query.sort_order, query.sort_target), (SortOrder::Descend, SortTarget::Mod));
+        assert_eq!(query.keys_only, KeysOnly::FromIndex);
+        assert_eq!(query.filter(), Filter { min_mod: 3, max_mod: 4, min_create: 5, max_create: 6 });
+    }
+
+    #[test]
+    fn a_sort_or_a_filter_visits_all_keys_unless_only_the_count_is_wanted() {
+        for (query, visits_all) in [
+            (RangeQuery { sort_order: SortOrder::Descend, ..all_keys() }, false),
+            (RangeQuery { sort_target: SortTarget::Version, ..all_keys() }, true),
+            (RangeQuery { max_create_revision: 5, ..all_keys() }, true),
+        ] {
+            assert_eq!(query.visits_all_keys(), visits_all, "{query:?}");
+            assert!(!RangeQuery { count_only: true, ..query }.visits_all_keys());
+        }
+    }
+
+    #[test]
+    fn the_memory_for_a_sort_covers_the_present_keys_of_its_range() {
+        let mut store = new_store();
+        (0..2).for_each(|_| put_together(&mut store, 0..10, 100));
+        delete(&mut store, &key(4), b"");
+        let query = RangeQuery { key: key(2).into(), range_end: key(6).into(), ..RangeQuery::default() };
+        assert_eq!(store.image().sort_memory_bytes(&query), 3 * (5 + 100 + SORTED_RECORD_OVERHEAD_BYTES));
+    }
+}

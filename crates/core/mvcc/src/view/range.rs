@@ -357,3 +357,6 @@ impl KeysOnly {
 pub(super) fn limit(query: &RangeQuery) -> usize {
     usize::try_from(query.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
 }
+
+#[cfg(test)]
+mod tests;

@@ -75,3 +75,24 @@ impl NumberSorter<'_> {
         self.candidates.truncate(self.limit);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::*;
+
+    #[test]
+    fn a_sort_with_a_limit_drops_candidates_in_large_steps() {
+        let mut store = new_store();
+        put_together(&mut store, 0..1100, 0);
+        let query = RangeQuery { sort_target: SortTarget::Mod, limit: 3, ..all_keys() };
+        let (mut sorter, mut held_max) = (Sorter::new(store.image(), &query), 0);
+        for entry in store.image().index.from(b"") {
+            sorter.push(entry, &entry.meta_at(2).unwrap()).unwrap();
+            let Sorter::ByNumber(by_number) = &sorter else { panic!("a revision is a number") };
+            held_max = held_max.max(by_number.candidates.len());
+        }
+        assert_eq!(held_max + 1, 2 * 3 + SLACK);
+        assert!(sorter.finish().unwrap().0.iter().map(|entry| entry.key()).eq((0..3).map(key)));
+    }
+}

@@ -209,6 +209,8 @@ mod tests {
     use rand::rngs::SmallRng;
     use rand::{Rng, SeedableRng};
 
+    use super::*;
+    use crate::testing::*;
     use crate::{EntryId, Options, RangeQuery, SortOrder, SortTarget, Store};
 
     #[test]
@@ -247,5 +249,57 @@ mod tests {
                 assert!(Vec::from_iter(found) == expected[..len], "{query:?}");
             }
         }
+    }
+
+    /// With it, eight keys fill the least memory.
+    const VALUE_BYTES: usize = MEMORY_BYTES_MIN / 8 - 5 - SORTED_RECORD_OVERHEAD_BYTES;
+
+    fn push_all<'a>(sorter: &mut ValueSorter<'a>, mut after_each: impl FnMut(&ValueSorter<'a>)) {
+        for entry in sorter.image.index.from(b"") {
+            sorter.push(entry, &entry.meta_at(i64::MAX).unwrap()).unwrap();
+            after_each(sorter);
+        }
+    }
+
+    #[test]
+    fn records_are_returned_only_from_a_single_run_and_only_as_far_as_they_were_copied() {
+        for (keys, limit, held) in [(8, usize::MAX, 8), (8, 5, 8), (8, 4, 4), (8, 1, 1), (9, usize::MAX, 0)] {
+            let mut store = new_store();
+            put_together(&mut store, 0..keys, VALUE_BYTES);
+            let mut sorter = ValueSorter::new(store.image(), false, limit, 0);
+            push_all(&mut sorter, |_| {});
+            let (entries, records) = sorter.finish().unwrap();
+            assert_eq!((entries.len(), records.len()), (keys.min(limit), held), "{limit} of {keys}");
+        }
+    }
+
+    #[test]
+    fn runs_are_merged_once_they_have_many_more_candidates_than_the_limit() {
+        let mut store = new_store();
+        put_together(&mut store, 0..1200, VALUE_BYTES);
+        let (mut sorter, mut lens) = (ValueSorter::new(store.image(), false, 8, 0), Vec::new());
+        push_all(&mut sorter, |sorter| lens.push(sorter.runs.iter().map(Vec::len).sum::<usize>()));
+        lens.dedup();
+        let until_merge = (0..2 * 8 + crate::view::sort::SLACK).step_by(8);
+        assert_eq!(lens, Vec::from_iter(until_merge.chain((8..=160).step_by(8))));
+    }
+
+    #[test]
+    fn a_merge_takes_as_many_runs_as_the_memory_allows() {
+        let (disk, record_bytes) = (disk::MemDisk::new(1), 5 + 5000 + SORTED_RECORD_OVERHEAD_BYTES);
+        let mut store = open(&disk, uncached());
+        // The runs take turns in a merge, so each record costs a read of its leaf.
+        (0..16).for_each(|number| put(&mut store, &key(number), &[number as u8 % 4; 5000]));
+        commit(&mut store);
+        let merged_bytes = |memory_bytes_max| {
+            let mut sorter = ValueSorter::new(store.image(), false, usize::MAX, 4 * record_bytes);
+            push_all(&mut sorter, |_| {});
+            sorter.sort_run().unwrap();
+            sorter.memory_bytes_max = memory_bytes_max;
+            bytes_read_by(&disk, || sorter.merge_runs().unwrap())
+        };
+        let [ample, four, three, two, none] =
+            [1 << 30, 4 * record_bytes, 4 * record_bytes - 1, 2 * record_bytes, 0].map(merged_bytes);
+        assert!(ample == four && four < three && three < two && two == none, "{ample} {four} {three} {two} {none}");
     }
 }
