@@ -117,3 +117,91 @@ impl Hub {
         self.watchers.get(watcher).is_some_and(|watcher| watcher.prev_kv && watcher.wants(event))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use disk::MemDisk;
+    use proto::etcdserverpb::WatchCreateRequest;
+
+    use super::*;
+    use crate::testing::*;
+    use crate::watch::{HubConfig, Route};
+
+    /// Puts these keys again, each in its own revision. Only the device has the first value of key `n`, of revision `n + 2`.
+    fn overwrite(numbers: &[usize]) -> Arc<EventBatch> {
+        let disk = MemDisk::new(1);
+        let mut store = open(&disk, uncached());
+        put_each(&mut store, 0..30, 3000);
+        commit(&mut store);
+        put_each(&mut store, numbers.iter().copied(), 1);
+        disk.empty_cache();
+        store.publish().unwrap()
+    }
+
+    fn key_numbers(cold: &ColdValues) -> Vec<i64> {
+        cold.records.iter().flat_map(|(_, records)| records).map(|(key, _)| key.revision.main - 2).collect()
+    }
+
+    #[test]
+    fn only_previous_values_in_the_file_can_be_cold() {
+        let batch = overwrite(&[7, 7, 99, 29, 29]);
+        let records = previous_records(batch.events.iter(), &batch.view);
+        assert_eq!(Vec::from_iter(records.map(|(key, len)| (key.revision.main, len))), [(9, 3000), (31, 3000)]);
+    }
+
+    #[test]
+    fn all_values_from_the_first_cold_one_on_are_loaded() {
+        let batch = overwrite(&[0, 15, 29, 22]);
+        for number in [0, 29, 22] {
+            batch.view.get_kv(&key(number), 31).unwrap();
+        }
+        let mut cold = ColdValues::default();
+        for (events, expected) in [(0..1, &[][..]), (0..3, &[15, 29]), (3..4, &[15, 29, 22])] {
+            cold.add(batch.events[events].iter(), &batch.view);
+            assert_eq!((key_numbers(&cold), cold.is_empty()), (expected.to_vec(), expected.is_empty()));
+        }
+    }
+
+    #[test]
+    fn no_more_leaves_are_loaded_than_the_cache_can_keep() {
+        let batch = overwrite(&[0, 10, 20]);
+        let mut cold = ColdValues { bytes: (8 << 20) - 2 * LEAF_BYTES_MIN, ..ColdValues::default() };
+        cold.add(batch.events.iter(), &batch.view);
+        assert_eq!(key_numbers(&cold), [0, 10]);
+    }
+
+    #[test]
+    fn a_hub_loads_only_the_values_that_a_watcher_wants() {
+        let watch = |number, prev_kv, filters| WatchCreateRequest {
+            key: key(number).into(),
+            prev_kv,
+            filters,
+            ..Default::default()
+        };
+        let batch = overwrite(&[0, 10, 20, 25]);
+        let mut hub = Hub::new(&batch.view, HubConfig::default(), Route::default());
+        let stream = hub.open_stream(Duration::ZERO, Duration::MAX);
+        let no_puts = vec![proto::etcdserverpb::watch_create_request::FilterType::Noput as i32];
+        for request in [watch(0, false, vec![]), watch(10, true, no_puts), watch(20, true, vec![])] {
+            hub.create(stream, &request, 0);
+        }
+        let mut cold = ColdValues::default();
+        hub.find_cold_values(&batch, &mut cold);
+        assert_eq!(key_numbers(&cold), [20]);
+    }
+
+    #[test]
+    fn a_revision_is_large_by_its_own_events() {
+        for sizes in [&[3][..], &[4], &[1, 4, 3, 5, 3], &[3, 3, 4]] {
+            let mut store = new_store();
+            sizes.iter().for_each(|size| put_together(&mut store, 0..*size, 0));
+            let batch = store.publish().unwrap();
+            for (main, size) in (2..).zip(sizes) {
+                assert_eq!(is_large_revision(&batch.events, main), *size >= LARGE_REVISION_EVENTS_MIN, "{sizes:?}");
+            }
+        }
+    }
+}

@@ -116,3 +116,96 @@ fn take_slice(
     }
     Ok((events, end))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::revision::Revision;
+    use crate::testing::*;
+
+    /// Its key and its record.
+    const EVENT_BYTES: usize = 5 + RECORD_HEAD_BYTES + 200;
+
+    /// The revisions 2 to 5 have 1, 2, 3 and 1 events.
+    fn view() -> View {
+        let mut store = new_store();
+        [1, 2, 3, 1].into_iter().for_each(|keys| put_together(&mut store, 0..keys, 200));
+        store.image().snapshot()
+    }
+
+    fn every_key() -> WatchTarget {
+        WatchTarget::new(b"\0", b"\0").unwrap()
+    }
+
+    #[test]
+    fn a_slice_has_whole_revisions_within_its_limits() {
+        let view = view();
+        for (from, slice_revisions, bytes_max, slice_events_max, expected) in [
+            (2, 9, usize::MAX, 3, (7, 5)),
+            (2, 2, usize::MAX, 3, (3, 3)),
+            (1, 2, usize::MAX, 3, (3, 3)),
+            (2, 9, EVENT_BYTES, 3, (1, 2)),
+            (2, 9, EVENT_BYTES + 1, 3, (3, 3)),
+            (2, 9, 3 * EVENT_BYTES, 3, (3, 3)),
+            (2, 9, 3 * EVENT_BYTES + 1, 3, (6, 4)),
+            (2, 9, usize::MAX, 2, (3, 3)),
+            (4, 9, usize::MAX, 2, (0, 3)),
+        ] {
+            let config = HubConfig { slice_revisions, slice_events_max, ..HubConfig::default() };
+            let slice = HistorySlice::of_all_keys(&view, from, bytes_max, &config).unwrap();
+            assert_eq!((slice.events.len(), slice.to), expected, "{bytes_max} bytes from {from} with {config:?}");
+        }
+    }
+
+    #[test]
+    fn an_event_costs_at_least_a_quarter_of_the_leaves_that_were_read_for_it() {
+        for (bytes_max, to) in [(1000, 2), (1001, 3)] {
+            let events = view().events(2).unwrap().map(|event| Ok((event?, 4000)));
+            assert_eq!(take_slice(events, 2, 5, bytes_max, &HubConfig::default()).unwrap().1, to);
+        }
+    }
+
+    #[test]
+    fn the_changes_of_a_target_are_useless_unless_they_complete_their_first_revision() {
+        for (slice_revisions, to) in [(2, None), (3, Some(4)), (4, Some(5))] {
+            let config = HubConfig { slice_revisions, ..HubConfig::default() };
+            assert_eq!(TargetChanges::find(&view(), &every_key(), 4, &config).map(|changes| changes.to), to);
+        }
+    }
+
+    /// They cover the revisions 2 to 11.
+    fn changes(mains: &[i64]) -> TargetChanges {
+        let record = |main: &i64| RecordKey { revision: Revision::first_of(*main), tombstone: false };
+        TargetChanges { records: mains.iter().map(record).collect(), from: 2, to: 11 }
+    }
+
+    #[test]
+    fn the_fewer_revisions_concern_a_target_the_more_targets_can_read_alone() {
+        let targets = [&[][..], &[5], &[2, 3, 4, 5, 6]].map(|mains| changes(mains).break_even_targets());
+        assert_eq!(targets, [usize::MAX, 20, 4]);
+    }
+
+    #[test]
+    fn shortened_changes_end_with_a_whole_revision() {
+        for (count, expected) in [(1, (1, 2)), (2, (3, 4)), (3, (3, 4)), (4, (4, 6)), (5, (5, 11)), (6, (5, 11))] {
+            let mut changes = changes(&[2, 4, 4, 6, 8]);
+            changes.shorten(count);
+            assert_eq!((changes.records.len(), changes.to), expected, "{count} records");
+        }
+    }
+
+    #[test]
+    fn a_slice_of_cold_records_is_short() {
+        let (disk, config) = (disk::MemDisk::new(1), HubConfig::default());
+        let mut store = open(&disk, uncached());
+        put_each(&mut store, [0; 10], 3000);
+        commit(&mut store);
+        let view = store.reader().view();
+        for events in [10, COLD_RECORDS_MAX] {
+            let changes = TargetChanges::find(&view, &every_key(), 2, &config).unwrap();
+            let slice = HistorySlice::of_target(&view, &every_key(), changes, usize::MAX, &config).unwrap();
+            assert_eq!((slice.events.len(), slice.to), (events, events as i64 + 1));
+            disk.empty_cache();
+        }
+    }
+}

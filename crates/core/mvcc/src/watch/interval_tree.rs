@@ -257,6 +257,20 @@ mod tests {
         if at == NIL { 0 } else { 1 + depth(t, t.node(at).left).max(depth(t, t.node(at).right)) }
     }
 
+    /// Checks the priorities and the largest ends of a subtree. Returns the ends of its ranges.
+    fn check(t: &IntervalTree, at: u32, priority_max: u32) -> Vec<RangeEnd> {
+        if at == NIL {
+            return Vec::new();
+        }
+        let node = t.node(at);
+        assert!(node.priority <= priority_max && !node.members.is_empty());
+        let mut ends = [node.left, node.right].map(|child| check(t, child, node.priority)).concat();
+        ends.push(node.end.clone());
+        let largest = if ends.contains(&None) { None } else { ends.iter().flatten().max().cloned() };
+        assert_eq!(node.end_max, largest, "a larger end would make searches visit this subtree in vain");
+        ends
+    }
+
     fn random_range(rng: &mut SmallRng) -> (Bytes, RangeEnd) {
         let mut key = || {
             let len = rng.random_range(0..4);
@@ -293,6 +307,9 @@ mod tests {
             want.sort_unstable();
             assert_eq!(found, want);
             happened_if(found.len() > 1, "overlapping ranges");
+            if step % 50 == 0 {
+                assert_eq!(check(&tree, tree.root, u32::MAX).len() + tree.free.len(), tree.nodes.len());
+            }
         }
         events.require(&["overlapping ranges", "moved member"]);
     }

@@ -70,3 +70,60 @@ impl Missed {
 fn prefix(key: &[u8], len_max: usize) -> &[u8] {
     &key[..key.len().min(len_max)]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{new_store, put};
+
+    /// One batch for each key, from revision 2 on.
+    fn batches(keys: &[&str]) -> Vec<std::sync::Arc<EventBatch>> {
+        let mut store = new_store();
+        let write = |key: &&str| {
+            put(&mut store, key.as_bytes(), b"");
+            store.publish().unwrap()
+        };
+        keys.iter().map(write).collect()
+    }
+
+    fn missed(keys: &[&str]) -> Missed {
+        let batches = batches(keys);
+        let mut missed = Missed::new(Quiet(1, 1), &batches[0]);
+        (2..).zip(&batches[1..]).for_each(|(before, batch)| missed.add(Quiet(before, before), batch));
+        missed
+    }
+
+    fn may_concern(missed: &Missed, key: &str, range_end: &str) -> bool {
+        missed.may_concern(&WatchTarget::new(key.as_bytes(), range_end.as_bytes()).unwrap())
+    }
+
+    #[test]
+    fn keys_are_exact_until_they_are_too_many_and_then_as_long_as_possible() {
+        let few = missed(&["key/1", "key/2", "key/3", "key/4", "key/4"]);
+        let many = missed(&["key/1", "key/2", "key/3", "key/4", "key/5"]);
+        assert_eq!((few.first, few.last), (2, 6));
+        for (key, range_end, expected) in [
+            ("key/1", "", [true, true]),
+            ("key/", "key0", [true, true]),
+            ("key/9", "", [false, true]),
+            ("key/11", "key/2", [false, true]),
+            ("key.", "", [false, false]),
+            ("a", "key/", [false, false]),
+            ("key0", "\0", [false, false]),
+        ] {
+            assert_eq!([&few, &many].map(|it| may_concern(it, key, range_end)), expected, "{key}..{range_end}");
+        }
+    }
+
+    #[test]
+    fn revisions_that_are_neither_quiet_nor_in_a_batch_may_concern_anybody() {
+        let batches = batches(&["a", "b", "c", "d"]);
+        for (quiet, is_concerned) in
+            [(Quiet(2, 4), false), (Quiet(1, 4), false), (Quiet(3, 4), true), (Quiet(2, 3), true)]
+        {
+            let mut missed = Missed::new(Quiet(1, 1), &batches[0]);
+            missed.add(quiet, &batches[3]);
+            assert_eq!(may_concern(&missed, "other", ""), is_concerned, "{quiet:?}");
+        }
+    }
+}

@@ -160,3 +160,104 @@ impl Drop for Interest {
         self.route.withdraw(&self.target);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Store;
+    use crate::testing::{apply, new_store};
+
+    struct Applier {
+        store: Store,
+        router: Router,
+    }
+
+    impl Applier {
+        /// With three routes that have got revision 2.
+        fn new() -> (Applier, [Route; 3]) {
+            let mut applier = Applier { store: new_store(), router: Router::default() };
+            let routes = [(); 3].map(|()| applier.router.add_route());
+            assert_eq!(applier.receivers("x"), [0, 1, 2], "the revisions before the first batch are a gap");
+            (applier, routes)
+        }
+
+        /// Puts each letter as a key, in one revision.
+        fn write(&mut self, keys: &str) -> Vec<(usize, Quiet)> {
+            apply(&mut self.store, |txn| Vec::from_iter(keys.bytes().map(|key| txn.put(&[key], b"", 0))));
+            let mut deliveries = Vec::new();
+            self.router.route(&self.store.publish().unwrap(), &mut deliveries);
+            deliveries
+        }
+
+        fn receivers(&mut self, keys: &str) -> Vec<usize> {
+            self.write(keys).into_iter().map(|(number, _)| number).collect()
+        }
+    }
+
+    const NOBODY: [usize; 0] = [];
+
+    #[test]
+    fn a_route_gets_a_batch_once_with_the_revisions_that_it_has_not_got() {
+        let (mut applier, [first, second, _]) = Applier::new();
+        let _interests = [first.watch(b"a", b""), first.watch(b"a", b"c"), second.watch(b"c", b"e")];
+        assert!(first.watch(b"b", b"a").is_none());
+        assert_eq!(applier.write("e"), []);
+        assert_eq!(applier.write("a"), [(0, Quiet(2, 3))]);
+        assert_eq!(applier.write("abxd"), [(0, Quiet(4, 4)), (1, Quiet(2, 4))]);
+        assert_eq!(applier.write("x"), []);
+        assert_eq!(second.quiet(0), Quiet(5, 6));
+        assert_eq!(second.announce(&WatchTarget::Key("z".into())), 6);
+    }
+
+    #[test]
+    fn a_large_batch_goes_to_all_that_watch_something() {
+        let (mut applier, [first, second, _]) = Applier::new();
+        let (_key, range) = (first.watch(b"a", b""), second.watch(b"a", b"c"));
+        assert_eq!(applier.receivers("wxyz"), NOBODY);
+        assert_eq!(applier.receivers("vwxyz"), [0, 1]);
+        drop(range);
+        assert_eq!(applier.receivers("vwxyz"), [0]);
+    }
+
+    #[test]
+    fn an_interest_ends_for_its_own_route_only() {
+        let (mut applier, routes) = Applier::new();
+        for range_end in [&b""[..], b"c"] {
+            let [first, second, third] = routes.each_ref().map(|route| route.watch(b"a", range_end));
+            drop(second);
+            assert_eq!(applier.receivers("a"), [0, 2]);
+            drop((first, third));
+            assert_eq!(applier.receivers("a"), NOBODY);
+        }
+    }
+
+    #[test]
+    fn a_route_gets_every_batch_while_it_has_too_many_ranges() {
+        let (mut applier, [route, ..]) = Applier::new();
+        let watch = |range_end: &[u8]| route.watch(b"a", range_end);
+        let mut ranges = vec![watch(b"b"), watch(b"c"), watch(b"d")];
+        for _ in 0..2 {
+            let _key = watch(b"");
+            assert_eq!(applier.receivers("x"), NOBODY);
+            let mut excess = vec![watch(b"e"), watch(b"f")];
+            while !excess.is_empty() {
+                assert_eq!(applier.receivers("x"), [0]);
+                excess.pop();
+            }
+            assert_eq!(applier.receivers("x"), NOBODY);
+            // A range that ends makes room for another.
+            ranges.pop();
+            ranges.push(watch(b"g"));
+        }
+    }
+
+    #[test]
+    fn a_route_gets_the_batches_that_it_waits_for_and_the_one_after_a_gap() {
+        let (mut applier, [_, route, _]) = Applier::new();
+        assert_eq!(route.quiet(4), Quiet(2, 2));
+        assert_eq!([(); 3].map(|()| applier.receivers("x")), [vec![1], vec![1], vec![]]);
+        crate::testing::put(&mut applier.store, b"x", b"");
+        applier.store.publish();
+        assert_eq!(applier.receivers("x"), [0, 1, 2]);
+    }
+}

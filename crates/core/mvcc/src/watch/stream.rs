@@ -159,3 +159,127 @@ fn cost(output: &StreamResponse) -> usize {
 fn held_cost(output: &StreamResponse) -> usize {
     if output.is_stored() { OUTPUT_COST } else { cost(output) }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use super::*;
+    use crate::watch::stored::StoredPlan;
+    use crate::watch::watcher::Watcher;
+    use crate::watch::watcher_index::WatchTarget;
+
+    /// Grants up to 6000 bytes, and notes each request.
+    #[derive(Clone, Debug, Default)]
+    struct Memory(Arc<Mutex<Vec<usize>>>);
+
+    impl QueueMemory for Memory {
+        fn try_set(&mut self, bytes: usize) -> bool {
+            self.0.lock().unwrap().push(bytes);
+            bytes <= 6000
+        }
+    }
+
+    impl Memory {
+        fn take_requests(&self) -> Vec<usize> {
+            std::mem::take(&mut self.0.lock().unwrap())
+        }
+    }
+
+    fn new_stream() -> (Stream, Memory, HubConfig) {
+        let (mut stream, memory) = (Stream::new(Duration::ZERO, Duration::ZERO), Memory::default());
+        stream.memory = Some(Box::new(memory.clone()));
+        let config =
+            HubConfig { small_bytes: 1000, held_bytes_max: 9000, stream_bytes_max: 4000, ..HubConfig::default() };
+        (stream, memory, config)
+    }
+
+    /// Queues a response that takes so many bytes in all.
+    fn push(stream: &mut Stream, bytes: usize, config: &HubConfig) {
+        let empty = StreamResponse::control(ResponseKind::Events, 0, 1);
+        stream.push(StreamResponse { events_len: bytes - OUTPUT_COST, ..empty }, config.stream_bytes_max);
+    }
+
+    fn take(stream: &mut Stream, config: &HubConfig) {
+        stream.release_next(config);
+        stream.pop();
+    }
+
+    #[test]
+    fn memory_is_requested_in_steps_and_only_between_the_limits() {
+        let (mut stream, memory, config) = new_stream();
+        push(&mut stream, 300, &config);
+        for (bytes, has_room, request, lacks_memory) in [
+            (700, true, None, false),
+            (701, true, Some(2000), false),
+            (1700, true, None, false),
+            (8701, false, None, false),
+            (8700, false, Some(9000), true),
+            (1700, true, None, true),
+            (5700, true, Some(6000), false),
+            (2000, true, None, false),
+        ] {
+            assert_eq!(stream.make_room(bytes, &config), has_room, "{bytes} bytes");
+            assert_eq!((memory.take_requests(), stream.lacks_memory), (Vec::from_iter(request), lacks_memory));
+        }
+    }
+
+    #[test]
+    fn the_memory_of_a_response_is_returned_when_the_next_one_is_taken() {
+        let (mut stream, memory, config) = new_stream();
+        assert!(stream.make_room(3000, &config));
+        [1000, 500, 1500].into_iter().for_each(|bytes| push(&mut stream, bytes, &config));
+        assert_eq!(memory.take_requests(), [3000]);
+        for request in [None, Some(2000), None, Some(0), None] {
+            take(&mut stream, &config);
+            assert_eq!(memory.take_requests(), Vec::from_iter(request));
+        }
+    }
+
+    #[test]
+    fn the_response_that_is_being_sent_still_needs_memory() {
+        let (mut stream, memory, config) = new_stream();
+        push(&mut stream, 3000, &config);
+        for request in [5000, 2000] {
+            take(&mut stream, &config);
+            assert!(stream.make_room(2000, &config));
+            assert_eq!(memory.take_requests().last(), Some(&request));
+        }
+    }
+
+    #[test]
+    fn a_queue_is_full_at_its_limit_and_has_space_at_half_of_it_or_without_memory_when_empty() {
+        for (lacks_memory, expected) in [(false, [false, false, true, true]), (true, [false, false, false, true])] {
+            let (mut stream, _, config) = new_stream();
+            stream.lacks_memory = lacks_memory;
+            for bytes in [1000, 800, 200, 2000] {
+                assert!(!stream.full);
+                push(&mut stream, bytes, &config);
+            }
+            assert!(stream.full);
+            let has_space = [(); 4].map(|()| {
+                take(&mut stream, &config);
+                stream.has_space(&config)
+            });
+            assert_eq!(has_space, expected);
+            for _ in 0..2 {
+                push(&mut stream, 3000, &config);
+                assert!(stream.full, "only the hub ends that state");
+            }
+        }
+    }
+
+    #[test]
+    fn stored_events_fill_the_queue_but_take_no_memory() {
+        let (mut stream, memory, config) = new_stream();
+        let watcher = Watcher::new(crate::watch::StreamId(1), 0, WatchTarget::Key("key".into()), 2);
+        let mut plan = StoredPlan::new(&watcher, 2, usize::MAX);
+        (0..2).for_each(|sub| plan.add(crate::Revision { main: 2, sub }, 50_000));
+        let response = plan.responses(&watcher, &crate::testing::new_store().reader().view()).remove(0);
+        stream.push(response, config.stream_bytes_max);
+        assert!(stream.full && stream.make_room(1000 - OUTPUT_COST, &config));
+        assert_eq!((memory.take_requests(), stream.queued_events()), (vec![], 2));
+        assert!(stream.make_room(1001 - OUTPUT_COST, &config));
+        assert_eq!(memory.take_requests(), [2000]);
+    }
+}

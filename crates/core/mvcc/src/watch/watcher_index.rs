@@ -122,4 +122,13 @@ mod tests {
         assert_eq!(WatchTarget::new(&b("a"), &b("a")), None);
         assert_eq!(WatchTarget::new(&b("b"), &b("a")), None);
     }
+
+    #[test]
+    fn a_range_contains_its_start_but_not_its_end() {
+        for (range_end, expected) in [("", "b"), ("d", "bc"), ("\0", "bcde")] {
+            let target = WatchTarget::new(b"b", range_end.as_bytes()).unwrap();
+            assert_eq!(String::from_iter("abcde".chars().filter(|key| target.contains(&[*key as u8]))), expected);
+            assert_eq!(target.is_range(), !range_end.is_empty());
+        }
+    }
 }

@@ -1,6 +1,9 @@
 //! Tests of the whole hub with an in-memory store.
 
+mod catching_up;
 mod fixture;
 mod model;
+mod requests;
 mod scripts;
+mod sizes;
 mod units;

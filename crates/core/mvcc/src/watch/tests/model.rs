@@ -11,6 +11,7 @@ use testkit::events::{Events, happened, happened_if};
 
 use super::fixture::{Fixture, Op};
 use crate::View;
+use crate::watch::watcher::Phase;
 use crate::watch::{HubConfig, ResponseKind, StreamId};
 
 /// The expected state of one watcher.
@@ -126,6 +127,21 @@ impl Run {
             _ => self.request_progress(),
         }
         assert!(self.fixture.hub.next_tick().is_none_or(|at| at > Duration::from_secs(self.seconds)));
+        self.check_counts();
+    }
+
+    /// The counts that the hub keeps must equal those of its watchers.
+    fn check_counts(&self) {
+        let hub = &self.fixture.hub;
+        let watchers = Vec::from_iter(hub.watchers.slots().iter().flatten());
+        let synced = Vec::from_iter(watchers.iter().filter(|watcher| watcher.phase == Phase::Synced));
+        let stats = hub.stats();
+        assert_eq!(stats.streams, self.clients.len());
+        assert_eq!((stats.watchers, stats.slow_watchers), (watchers.len(), watchers.len() - synced.len()));
+        assert_eq!(hub.watchers.has_synced_with_prev_kv(), synced.iter().any(|watcher| watcher.prev_kv));
+        for Client { stream, .. } in &self.clients {
+            assert_eq!(hub.watcher_count(*stream), watchers.iter().filter(|it| it.stream == *stream).count());
+        }
     }
 
     fn change(&mut self) {
