@@ -13,6 +13,8 @@
 mod action;
 pub mod applier;
 pub mod boot;
+#[cfg(test)]
+mod captured_log;
 mod compactor;
 mod config;
 pub mod corruption;

@@ -23,6 +23,8 @@ mod ready;
 mod script;
 mod slow_disk;
 mod snapshots;
+#[cfg(test)]
+mod tests;
 mod timers;
 mod unapplied_leases;
 mod versions;
