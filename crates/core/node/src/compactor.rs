@@ -230,4 +230,41 @@ mod tests {
         assert_eq!(compactor.check(MINUTE * 11, 70, true), Some(1));
         assert_eq!(compactor.check(MINUTE * 12, 80, true), Some(50));
     }
+
+    #[test]
+    fn the_log_has_the_start_one_timeout_and_the_end_of_a_compaction() {
+        for (mode, name) in [(AutoCompaction::Periodic(MINUTE), "periodic"), (AutoCompaction::Revision(5), "revision")]
+        {
+            let mut compactor = Compactor::new(mode, Duration::ZERO, 1);
+            let mut lines = Vec::new();
+            for minute in 1..=20 {
+                let now = MINUTE * minute;
+                let logged = crate::captured_log::logged(&format!("auto {name} compaction revision=9"), || {
+                    if [2, 12].contains(&minute) {
+                        compactor.proposed(9, now);
+                    }
+                    compactor.log_if_overdue(now, 3 * MINUTE);
+                    compactor.compacted(if minute == 8 { 9 } else { 8 }, now);
+                });
+                lines.extend(logged.iter().map(|line| format!("{minute} {}", line.split(' ').next().unwrap())));
+            }
+            assert_eq!(lines, ["2 starting", "5 failed", "8 completed", "12 starting", "15 failed"]);
+        }
+    }
+
+    #[test]
+    fn the_first_check_is_a_tenth_of_the_period_after_the_start() {
+        let first_check = |mode| Compactor::new(mode, 7 * MINUTE, 1).next_check();
+        let modes =
+            [AutoCompaction::Periodic(20 * MINUTE), AutoCompaction::Periodic(600 * MINUTE), AutoCompaction::Off];
+        assert_eq!(modes.map(first_check), [9 * MINUTE, 13 * MINUTE, Duration::MAX]);
+    }
+
+    #[test]
+    fn nothing_is_compacted_while_there_are_only_as_many_revisions_as_are_kept() {
+        let mut compactor = Compactor::new(AutoCompaction::Revision(10), Duration::ZERO, 1);
+        compactor.proposed(3, Duration::ZERO);
+        compactor.compacted(3, Duration::ZERO);
+        assert_eq!(compactor.check(5 * MINUTE, 10, true), None);
+    }
 }

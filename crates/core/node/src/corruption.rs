@@ -232,4 +232,51 @@ mod tests {
         assert_eq!(revisions(&checks), [10], "compared again until the alarm is cleared");
         assert_eq!(checks.compare(1, &at(10), &[]), (vec![], false));
     }
+
+    /// All clusters of up to six members, in which each peer gives one of three answers.
+    fn clusters(answers: [HashResponse; 3]) -> impl Iterator<Item = Vec<PeerHash>> {
+        (1..=5).flat_map(move |peers| {
+            let answer =
+                move |case: usize, peer: u32| silent(u64::from(peer) + 2, answers[case / 3usize.pow(peer) % 3]);
+            (0..3usize.pow(peers)).map(move |case| (0..peers).map(|peer| answer(case, peer)).collect())
+        })
+    }
+
+    /// The members whose side has no majority, if the leader 1 and those who `agree` stand against those who `differ`.
+    fn blamed(peers: &[PeerHash], agree: HashResponse, differ: HashResponse) -> Vec<u64> {
+        let side = |answer| peers.iter().filter(move |peer| peer.answer == answer).map(|peer| peer.member);
+        let (with_leader, against) = (Vec::from_iter([1].into_iter().chain(side(agree))), Vec::from_iter(side(differ)));
+        let is_majority = |side: &[u64]| 2 * side.len() > peers.len() + 1;
+        if against.is_empty() || is_majority(&with_leader) {
+            against
+        } else if is_majority(&against) {
+            with_leader
+        } else {
+            vec![0]
+        }
+    }
+
+    #[test]
+    fn in_every_small_cluster_only_a_majority_of_all_members_blames_the_others() {
+        let hash = |hash, revision| HashResponse::Hash { hash, compact_revision: 5, revision };
+        let (agree, differ, ahead) = (hash(1, 10), hash(2, 10), hash(1, 11));
+        for peers in clusters([agree, differ, HashResponse::Unavailable]) {
+            let expected = blamed(&peers, agree, differ);
+            assert_eq!(periodic(1, &own(1), &own(1), &peers), expected.first().copied(), "{peers:?}");
+            assert_eq!(initial(1, &own(1), &peers).is_ok(), expected.iter().all(|id| *id > 1), "{peers:?}");
+        }
+        for peers in clusters([agree, ahead, HashResponse::Unavailable]) {
+            assert_eq!(
+                periodic(1, &own(1), &own(1), &peers),
+                blamed(&peers, agree, ahead).first().copied(),
+                "{peers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_leader_s_own_hash_may_change_with_a_compaction() {
+        let compacted = HashKv { compact_revision: 8, ..own(2) };
+        assert_eq!(periodic(1, &own(1), &compacted, &[peer(2, 1, 5)]), None);
+    }
 }

@@ -106,4 +106,19 @@ mod tests {
         assert!(!RequestIds::new(0xabcd_1234, 0x01_0203_0406).is_own(id), "of an earlier process");
         assert!(!RequestIds::new(0xabcd_1235, 0).is_own(id), "of another member");
     }
+
+    #[test]
+    fn only_the_lower_40_bits_of_the_time_count_and_the_id_before_the_first_is_not_own() {
+        let ids = RequestIds::new(0xffff_0001, 0xab_cd12_3456_789a);
+        let first = ids.next();
+        assert_eq!(first, 0x0001_1234_5678_9a01);
+        assert!(ids.is_own(first) && !ids.is_own(first - 1));
+    }
+
+    #[test]
+    fn the_counter_wraps_without_touching_the_member_or_splitting_a_range() {
+        let near_the_end = || RequestIds::new(7, 0xff_ffff_ffff);
+        assert_eq!(near_the_end().take(254), 0x0007_ffff_ffff_ff01..0x0007_ffff_ffff_ffff);
+        assert_eq!(near_the_end().take(300), 0x0007_0000_0000_002d..0x0007_0000_0000_0159);
+    }
 }

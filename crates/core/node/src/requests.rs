@@ -143,4 +143,25 @@ mod tests {
         assert_eq!((header.username.as_str(), header.auth_revision), ("root", 9));
         assert_eq!(InternalRaftRequest::decode(lease_revoke(1, 5, None)).unwrap().header.unwrap().username, "");
     }
+
+    #[test]
+    fn each_request_has_its_ticket_and_an_alarm_has_its_kind() {
+        let requests = [
+            downgrade_end(7),
+            lease_checkpoint(7, &[(1, 2)]),
+            no_space(7, 1),
+            lift_no_space(7, 1),
+            corrupt(7, 1),
+            compaction(7, 9),
+        ];
+        let requests = requests.map(|data| InternalRaftRequest::decode(data).unwrap());
+        assert!(requests.iter().all(|request| request.header == Some(header(7))));
+        assert_eq!(requests[0].downgrade_info_set, Some(DowngradeInfoSetRequest::default()));
+        let alarms = requests.iter().filter_map(|request| request.alarm.as_ref()).map(|it| (it.action(), it.alarm()));
+        let (on, off) = (AlarmAction::Activate, AlarmAction::Deactivate);
+        assert_eq!(
+            Vec::from_iter(alarms),
+            [(on, AlarmType::Nospace), (off, AlarmType::Nospace), (on, AlarmType::Corrupt)]
+        );
+    }
 }

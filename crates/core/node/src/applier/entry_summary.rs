@@ -134,4 +134,22 @@ mod tests {
         }
         assert_eq!(summarize(&Entry { data: vec![0xff; 30].into(), ..Entry::default() }), EntrySummary::default());
     }
+
+    #[test]
+    fn the_ticket_is_found_wherever_another_encoder_puts_it() {
+        // The header, field 100, has a user name before its ID 7.
+        let header = [0xa2, 0x06, 5, 0x12, 1, b'u', 0x08, 7];
+        let id_of = |parts: &[&[u8]]| summarize(&Entry { data: parts.concat().into(), ..Entry::default() }).id;
+        assert_eq!([id_of(&[&header]), id_of(&[&header, &[0x08, 0]]), id_of(&[&header, &[0x08, 5]])], [7, 7, 5]);
+        assert_eq!(id_of(&[&[0xa2, 0x06, 0]]), 0);
+    }
+
+    #[test]
+    fn newer_kinds_of_requests_are_noticed_and_a_range_is_no_v2_path() {
+        let lease_checkpoint = Some(Default::default());
+        let header = Some(RequestHeader { id: 1, ..RequestHeader::default() });
+        assert!(of(InternalRaftRequest { header, lease_checkpoint, ..InternalRaftRequest::default() }).may_need_newer);
+        let data = [&[0x1a, CLUSTER_PREFIX.len() as u8], CLUSTER_PREFIX.as_bytes()].concat().into();
+        assert_eq!(summarize(&Entry { data, ..Entry::default() }).v2, V2Form::None);
+    }
 }

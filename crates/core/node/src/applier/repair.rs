@@ -155,3 +155,25 @@ fn changes_between(old: &ConfState, new: &ConfState) -> Vec<ConfChange> {
     };
     voters.chain(learners).chain(removed).map(change).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn raft_learns_of_new_voters_and_learners_before_removals() {
+        let conf = |voters: &[u64], learners: &[u64]| ConfState {
+            voters: voters.into(),
+            learners: learners.into(),
+            ..ConfState::default()
+        };
+        let changes = changes_between(&conf(&[1, 2], &[3, 4, 5]), &conf(&[1, 3, 6], &[4, 7]));
+        use ConfChangeType::{
+            ConfChangeAddLearnerNode as Learner, ConfChangeAddNode as Voter, ConfChangeRemoveNode as Removal,
+        };
+        assert_eq!(
+            Vec::from_iter(changes.iter().map(|change| (change.change_type(), change.node_id))),
+            [(Voter, 3), (Voter, 6), (Learner, 7), (Removal, 2), (Removal, 5)]
+        );
+    }
+}

@@ -106,4 +106,12 @@ mod tests {
         assert_eq!(records_after(300, 3, 500), 300);
         assert_eq!(slice(1000, Duration::ZERO, millis(500)), (100, Duration::ZERO));
     }
+
+    #[test]
+    fn a_slow_sweep_has_small_slices_at_the_configured_rate() {
+        let millis = Duration::from_millis;
+        assert_eq!(slice(1000, millis(125), Duration::ZERO), (8, millis(1)));
+        assert_eq!(slice(8, millis(1000), Duration::ZERO), (2, millis(250)));
+        assert_eq!(slice(0, millis(1000), Duration::ZERO), (1, millis(1000)));
+    }
 }

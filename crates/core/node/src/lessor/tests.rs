@@ -128,3 +128,100 @@ fn a_lease_lasts_at_least_as_long_as_this_leader_s_minimum() {
     assert!(lessor.expired(at(6), 0).is_empty());
     assert_eq!(lessor.expired(at(7), 0), [1]);
 }
+
+#[test]
+fn the_time_left_counts_whole_seconds_towards_zero_and_only_on_the_primary() {
+    let mut lessor = Lessor::new(None);
+    lessor.promote(at(0), at(0));
+    lessor.apply(granted(1, 10), at(5));
+    let left = |millis| lessor.time_left(1, Duration::from_millis(millis)).unwrap().left_secs;
+    assert_eq!([5000, 5001, 14_999, 15_999, 16_000, 18_500].map(left), [10, 9, 0, 0, -1, -3]);
+    assert!(lessor.is_primary() && lessor.knows(1) && !lessor.knows(2));
+    lessor.demote();
+    assert_eq!((lessor.is_primary(), lessor.time_left(1, at(6)), lessor.times_left(at(6)).count()), (false, None, 0));
+}
+
+#[test]
+fn a_reset_keeps_only_the_leases_of_the_snapshot() {
+    let mut lessor = Lessor::new(None);
+    lessor.apply(granted(1, 10), at(0));
+    lessor.reset(&[granted(3, 10), granted(2, 20)], at(0));
+    assert_eq!(lessor.by_time_left(), [2, 3]);
+}
+
+#[test]
+fn inherited_and_prolonged_ends_replace_the_earlier_ones() {
+    let mut lessor = Lessor::new(None);
+    (1..=4).for_each(|id| lessor.apply(granted(id, 10), at(0)));
+    lessor.take_over([(1, at(20)), (2, at(1)), (3, at(5)), (9, at(1))].into_iter(), at(2), at(100));
+    lessor.prolong_to(at(103));
+    assert_eq!(Vec::from_iter(lessor.times_left(at(100))), [(2, at(3)), (3, at(5)), (4, at(12)), (1, at(20))]);
+    let mut ends = Vec::new();
+    for second in 100..130 {
+        for id in lessor.expired(at(second), 0) {
+            lessor.apply(LeaseChange::Revoked { id }, at(second));
+            ends.push((id, second));
+        }
+    }
+    assert_eq!(ends, [(2, 103), (3, 105), (4, 112), (1, 120)]);
+}
+
+#[test]
+fn a_lease_expires_once_however_many_renewals_it_had() {
+    let mut lessor = Lessor::new(None);
+    lessor.promote(at(0), at(0));
+    lessor.apply(granted(1, 10), at(0));
+    (0..3).for_each(|second| assert!(lessor.renew(1, at(second)).is_ok()));
+    assert_eq!([12, 14, 15].map(|second| lessor.expired(at(second), 0)), [vec![1], vec![], vec![1]]);
+}
+
+#[test]
+fn renewals_fill_the_queues_only_up_to_a_bound_and_lose_no_end_or_checkpoint() {
+    let mut lessor = Lessor::new(Some(at(300)));
+    lessor.promote(at(0), at(0));
+    (1..=3).for_each(|id| lessor.apply(granted(id, 1000), at(0)));
+    let mut longest = (0, 0);
+    for second in 1..=200 {
+        lessor.renew(3, at(second)).unwrap();
+        longest = (longest.0.max(lessor.ends.len()), longest.1.max(lessor.checkpoints.len()));
+    }
+    assert_eq!(longest, (76, 76), "four entries for each lease, and 64 more");
+    assert_eq!(lessor.due_checkpoints(at(300)), [(1, 700), (2, 700), (3, 900)]);
+    assert_eq!(lessor.expired(at(1000), 0), [1, 2]);
+}
+
+#[test]
+fn a_checkpoint_is_made_only_of_a_lease_that_has_lost_time_and_outlasts_the_interval() {
+    let mut lessor = Lessor::new(Some(at(300)));
+    lessor.promote(at(0), at(0));
+    [(1, 300), (2, 301), (3, 310), (4, 1000)].into_iter().for_each(|(id, ttl)| lessor.apply(granted(id, ttl), at(0)));
+    [1, 4].into_iter().for_each(|id| assert!(lessor.renew(id, at(200)).is_ok()));
+    lessor.renew(4, at(301)).unwrap();
+    assert_eq!(lessor.due_checkpoints(at(301)), [(3, 9)]);
+    lessor.apply(LeaseChange::Checkpointed { id: 3, remaining_secs: 9 }, at(301));
+    assert!(lessor.checkpoints.iter().all(|Reverse((_, id))| *id != 3), "it ends before the next one");
+}
+
+#[test]
+fn an_entry_has_at_most_a_thousand_checkpoints() {
+    let mut lessor = Lessor::new(Some(at(300)));
+    lessor.promote(at(0), at(0));
+    (1..=1001).for_each(|id| lessor.apply(granted(id, 1000), at(0)));
+    assert_eq!([(); 3].map(|()| lessor.due_checkpoints(at(300)).len()), [1000, 1, 0]);
+}
+
+#[test]
+fn ends_are_spread_from_a_thousand_leases_on_and_never_come_earlier() {
+    let ends_per_second = |groups: &[(usize, i64)]| {
+        let mut lessor = Lessor::new(None);
+        let ttls = groups.iter().flat_map(|(count, ttl)| std::iter::repeat_n(*ttl, *count));
+        ttls.zip(1..).for_each(|(ttl, id)| lessor.apply(granted(id, ttl), at(0)));
+        lessor.promote(at(0), at(0));
+        let mut counts = BTreeMap::new();
+        lessor.times_left(at(0)).for_each(|(_, left)| *counts.entry(left.as_secs()).or_insert(0) += 1);
+        Vec::from_iter(counts)
+    };
+    assert_eq!(ends_per_second(&[(999, 10)]), [(10, 999)]);
+    assert_eq!(ends_per_second(&[(1000, 10)]), [(10, 750), (11, 250)]);
+    assert_eq!(ends_per_second(&[(800, 10), (750, 11), (750, 20)]), [(10, 750), (11, 750), (12, 50), (20, 750)]);
+}

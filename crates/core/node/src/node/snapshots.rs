@@ -165,4 +165,17 @@ mod tests {
         assert!(snapshots.due(SEC * 51, |_| false).is_empty());
         assert!(snapshots.due(SEC * 52, |_| true).is_empty());
     }
+
+    #[test]
+    fn the_pauses_begin_again_after_a_minute_without_a_snapshot() {
+        for (idle_secs, pause_secs) in [(59, 4), (60, 1)] {
+            let mut snapshots = SnapshotThrottle::default();
+            (0..2).for_each(|_| snapshots.ended(2, SEC * 100));
+            let now = SEC * (100 + idle_secs);
+            assert!(snapshots.request(to(2), now).is_some());
+            snapshots.ended(2, now);
+            assert!(snapshots.request(to(2), now).is_none());
+            assert_eq!((0..20).find(|secs| !snapshots.due(now + SEC * *secs, |_| true).is_empty()), Some(pause_secs));
+        }
+    }
 }

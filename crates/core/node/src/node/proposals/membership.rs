@@ -265,4 +265,89 @@ mod tests {
         assert_eq!(check("a b", &[2], &promote(2)), Err(ClientError::MemberNotLearner));
         assert_eq!(check("a b", &[2], &promote(7)), Err(ClientError::MemberNotFound));
     }
+
+    /// Every cluster of up to five members, in which the first is a voter, and whether each peer is connected.
+    fn clusters() -> Vec<(String, Vec<u64>)> {
+        let mut all = vec![("a".to_owned(), vec![]), ("a*".to_owned(), vec![])];
+        let mut largest = all.clone();
+        for id in 2..=5 {
+            let grow = |(line, connected): &(String, Vec<u64>)| {
+                [("v", true), ("v", false), ("v*", true), ("v*", false), ("l~", true)].map(|(word, is_connected)| {
+                    (format!("{line} {word}"), connected.iter().copied().chain(is_connected.then_some(id)).collect())
+                })
+            };
+            largest = largest.iter().flat_map(grow).collect();
+            all.extend_from_slice(&largest);
+        }
+        all
+    }
+
+    #[test]
+    fn a_change_must_leave_a_majority_of_the_future_voters_started_and_connected() {
+        for (line, connected) in clusters() {
+            let voters = Vec::from_iter(members(&line).into_iter().filter(|member| !member.is_learner));
+            let is_connected = |member: &&Member| member.id == 1 || connected.contains(&member.id);
+            let verdict = |staying: &[Member], future: usize, needs_connections: bool| {
+                if 2 * staying.iter().filter(|member| !member.name.is_empty()).count() <= future {
+                    Err(ClientError::MemberNotEnoughStarted)
+                } else if needs_connections && 2 * staying.iter().filter(is_connected).count() <= future {
+                    Err(ClientError::Unhealthy)
+                } else {
+                    Ok(())
+                }
+            };
+            // Otherwise a single member could never grow.
+            let is_single = voters.len() == 1 && line.starts_with("a ") || line == "a";
+            let expected = if is_single { Ok(()) } else { verdict(&voters, voters.len() + 1, true) };
+            assert_eq!(
+                check(&line, &connected, &change(ConfChangeType::ConfChangeAddNode, 9, "")),
+                expected,
+                "{line} {connected:?}"
+            );
+            for voter in &voters {
+                let rest = Vec::from_iter(voters.iter().filter(|other| *other != voter).cloned());
+                let removal = change(ConfChangeType::ConfChangeRemoveNode, voter.id, "");
+                let expected = verdict(&rest, rest.len(), is_connected(&voter));
+                assert_eq!(check(&line, &connected, &removal), expected, "{line} {connected:?} without {}", voter.id);
+            }
+            if line.split(' ').nth(3) == Some("l~") {
+                let future = [&voters[..], &members("l")].concat();
+                let promotion = change(ConfChangeType::ConfChangeAddNode, 4, r#"{"isPromote":true}"#);
+                assert_eq!(check(&line, &connected, &promotion), verdict(&future, future.len(), false), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn without_strict_checks_anything_goes_and_a_spare_may_join_while_voters_are_down() {
+        let (members, peers) = (members("a b* c*"), PeerConnections::default());
+        let allowed = |strict, takes_spares| {
+            let rules = ReconfigRules {
+                own: 1,
+                members: &members,
+                peers: &peers,
+                connected_by: None,
+                strict,
+                takes_spares,
+                matched: None,
+            };
+            [
+                ConfChangeType::ConfChangeAddNode,
+                ConfChangeType::ConfChangeAddLearnerNode,
+                ConfChangeType::ConfChangeRemoveNode,
+            ]
+            .map(|kind| rules.check(&change(kind, 1, "")).is_ok())
+        };
+        assert_eq!(
+            [allowed(true, false), allowed(true, true), allowed(false, false)],
+            [[false; 3], [false, true, false], [true; 3]]
+        );
+    }
+
+    #[test]
+    fn the_log_says_how_far_a_learner_is_from_being_ready() {
+        let promotion = change(ConfChangeType::ConfChangeAddNode, 3, r#"{"isPromote":true}"#);
+        let lines = crate::captured_log::logged("not ready", || assert!(check("a b c~", &[2, 3], &promotion).is_err()));
+        assert!(lines[0].ends_with("learner-ready-percent=0.899 ready-percent-threshold=0.9"), "{lines:?}");
+    }
 }

@@ -133,4 +133,12 @@ mod tests {
         assert!(!all_run(1, own, &two, &other(v6), v6) && !all_run(1, v6, &two, &[], v6));
         assert!(all_run(1, v6, &two, &other(Version { patch: 14, ..v6 }), v6));
     }
+
+    #[test]
+    fn a_downgrade_waits_while_a_member_is_two_steps_away_from_its_target() {
+        let decide =
+            |own, current| decide_cluster_version(1, own, &members(1), &[], Some(current), Some(Version::V3_5));
+        assert_eq!(decide(Version::V3_6, Version::V3_6), Some(Version::V3_5));
+        assert_eq!([decide(Version::V3_7, Version::V3_6), decide(Version::V3_6, Version::V3_7)], [None, None]);
+    }
 }
