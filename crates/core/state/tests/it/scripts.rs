@@ -38,3 +38,13 @@ fn auth() {
 fn members() {
     run("members.txt");
 }
+
+#[test]
+fn releases() {
+    run("releases.txt");
+}
+
+#[test]
+fn limits() {
+    run("limits.txt");
+}

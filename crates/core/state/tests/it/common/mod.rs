@@ -63,6 +63,30 @@ impl Machine {
         }
     }
 
+    /// A machine whose state has other options until it is reopened.
+    pub fn with_options(change: impl FnOnce(StateOptions) -> StateOptions) -> Machine {
+        let disk = new_disk(1);
+        let state = State::open(change(options(&disk, Version::V3_7, None, 0))).unwrap();
+        Machine { disk, state, ..Machine::new(Version::V3_7, ResponseMode::Full) }
+    }
+
+    /// A machine of this release after these commands.
+    pub fn after(release: Version, commands: &str) -> Machine {
+        let mut machine = Machine::new(release, ResponseMode::Full);
+        machine.run_all(commands);
+        machine
+    }
+
+    pub fn view(&self) -> state::StateView {
+        self.state.reader().view()
+    }
+
+    /// Commits, and returns the options for opening a copy of the database.
+    pub fn copy(&mut self) -> StateOptions {
+        self.commit();
+        options(&self.disk.fork(1).kill(), self.release, self.snapshot.clone(), 0)
+    }
+
     pub fn next_index(&self) -> u64 {
         self.snapshot.as_ref().map_or(0, |s| s.index) + self.log.len() as u64 + 1
     }

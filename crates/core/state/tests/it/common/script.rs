@@ -7,6 +7,7 @@
 use std::fmt::Write as _;
 
 use bytes::Bytes;
+use prost::Message;
 use proto::etcdserverpb::{self as pb, compare, request_op::Request, response_op::Response};
 use proto::raftpb::{ConfChangeType, EntryType};
 use proto::{authpb, membershippb, mvccpb};
@@ -42,24 +43,6 @@ impl Session {
                 String::new()
             }
             "show" => self.show(case),
-            "conf" => {
-                let change = || conf_change(case);
-                self.apply(|m| {
-                    let (kind, member, is_promote) = change();
-                    m.conf_change(kind, member, is_promote)
-                })
-            }
-            "v2" => {
-                let request = pb::V2Request {
-                    id: 3,
-                    method: words(case)[0].to_owned(),
-                    path: words(case)[1].to_owned(),
-                    val: case.input.trim_end().to_owned(),
-                    ..Default::default()
-                };
-                use prost::Message;
-                self.apply(|m| m.append(EntryType::EntryNormal, request.encode_to_vec()))
-            }
             "migrate" => {
                 let target: Version = words(case)[0].parse().unwrap();
                 let needs = case.value("log").map_or(Version::V3_0, |v| v.parse().unwrap());
@@ -71,10 +54,7 @@ impl Session {
                 self.alike();
                 format!("{:?}\n", done[0])
             }
-            _ => {
-                let request = request_of(case);
-                self.apply(|m| m.request(request.clone()))
-            }
+            _ => self.apply(|m| m.execute(case)),
         }
     }
 
@@ -155,6 +135,46 @@ impl Session {
         }
         out
     }
+}
+
+impl Machine {
+    /// Applies one command. Its input follows on further lines.
+    pub fn run(&mut self, command: &str) -> ApplyResult {
+        self.execute(&case_of(command))
+    }
+
+    /// Applies commands that are separated by `; `. None of them may be refused.
+    pub fn run_all(&mut self, commands: &str) {
+        for command in commands.split("; ") {
+            let outcome = self.run(command).outcome;
+            assert!(!matches!(outcome, Some(Err(_))), "{command}: {outcome:?}");
+        }
+    }
+
+    fn execute(&mut self, case: &Case) -> ApplyResult {
+        match case.command.as_str() {
+            "conf" => {
+                let (kind, member, is_promote) = conf_change(case);
+                self.conf_change(kind, member, is_promote)
+            }
+            "v2" => {
+                let request = pb::V2Request {
+                    id: 3,
+                    method: words(case)[0].to_owned(),
+                    path: words(case)[1].to_owned(),
+                    val: case.input.trim_end().to_owned(),
+                    ..Default::default()
+                };
+                self.append(EntryType::EntryNormal, request.encode_to_vec())
+            }
+            _ => self.request(request_of(case)),
+        }
+    }
+}
+
+/// The request of one command.
+pub fn request(command: &str) -> pb::InternalRaftRequest {
+    request_of(&case_of(command))
 }
 
 fn learner(member: &Member) -> &'static str {
@@ -351,7 +371,7 @@ fn range_of(case: &Case) -> pb::RangeRequest {
     }
 }
 
-fn txn_of(input: &str) -> pb::TxnRequest {
+pub fn txn_of(input: &str) -> pb::TxnRequest {
     let mut txn = pb::TxnRequest::default();
     let mut lines = input.lines().peekable();
     while let Some(line) = lines.next() {
