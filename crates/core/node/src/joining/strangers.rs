@@ -87,4 +87,16 @@ mod tests {
         assert_eq!(reported_at(1, true, &[0, 1, 2, 3, 4, 5]), [5, 6]);
         assert_eq!(reported_at(1, false, &[0, 1, 2, 3, 4, 5]), [0; 0]);
     }
+
+    #[test]
+    fn a_flood_of_callers_is_cut_off_but_those_that_are_known_go_on() {
+        let mut strangers = Strangers::default();
+        for second in 0..=5 {
+            for from in 0..100 {
+                strangers.note(PeerCall { cluster_id: 2, from, to: 8 }, "url", Duration::from_secs(second));
+            }
+        }
+        let text = strangers.describe(1, false, Duration::from_secs(5)).unwrap();
+        assert_eq!(text.matches("of the cluster 2 at [url]").count(), CALLERS_MAX);
+    }
 }

@@ -286,3 +286,181 @@ fn nobody_joins_while_two_clusters_with_one_id_answer() {
     let clone = Answer::Member { cluster_id: 7, member_id: 3, read: Ok(view(&[3], &[])) };
     expect(&record(1), &[clone, member(view(&[2, 3, 4], &[]))], "Wait", "two clusters with one ID");
 }
+
+fn founding() -> Founding {
+    Founding([1, 2, 3].map(|number| joiner(number).offer(&record(number)).founder).to_vec())
+}
+
+#[test]
+fn founders_start_the_cluster_whose_id_they_expect_and_a_new_disk_gives_another_id() {
+    let FirstStart { members, token, existing } = founding().first_start();
+    let members = crate::boot::initial_members(&members, &token).unwrap();
+    let ids = Vec::from_iter(members.iter().map(|member| member.id));
+    assert_eq!((crate::cluster_id(&ids), existing), (founding().cluster_id(), None));
+    let mut with_new_disk = founding();
+    with_new_disk.0[2].nonce = "new".into();
+    assert_ne!(with_new_disk.cluster_id(), founding().cluster_id());
+}
+
+#[test]
+fn any_sign_of_the_agreed_cluster_makes_a_founder_start() {
+    let agreed = Record { agreed: vec![founding()], ..record(1) };
+    for (cluster_id, kind) in [(founding().cluster_id(), "Found"), (7, "Wait")] {
+        let answer = Answer::Member { cluster_id, member_id: 2, read: Err("no leader".into()) };
+        expect_of(&agreed, &Survey { calls: Vec::new(), ..survey(&[answer]) }, kind, "");
+        expect_of(&agreed, &Survey { calls: vec![PeerCall { cluster_id, ..CALL }], ..survey(&[]) }, kind, "");
+    }
+    let begun = Survey { founded: vec![founding().cluster_id()], ..survey(&[]) };
+    expect_of(&Record { nonce: "copied record".into(), ..agreed }, &begun, "Wait", "not among them");
+}
+
+#[test]
+fn founders_must_differ_in_their_urls_and_may_move_with_their_disks() {
+    let at = |url: &str| Answer::Empty(Joiner { peer_urls: vec![url.into()], ..joiner(3) }.offer(&record(3)));
+    expect(&record(1), &[empty(1), empty(2), at("http://m1:2380")], "Refuse", "--initial-advertise-peer-urls");
+    let agreed = Record { agreed: vec![founding()], ..record(1) };
+    expect(&agreed, &[empty(1), empty(2), at("http://moved:2380")], "Agree", "moved");
+}
+
+#[test]
+fn the_founders_with_the_rarer_settings_give_up() {
+    let other = |number| Answer::Empty(Joiner { token: "other".into(), ..joiner(number) }.offer(&record(number)));
+    expect(&record(1), &[empty(1), other(2), other(3)], "Refuse", "--initial-cluster-token");
+    expect(&record(1), &[empty(1), empty(2), empty(3), other(4), other(5)], "Wait", "--initial-cluster-token");
+    expect(&record(1), &[empty(1), empty(2), other(3), other(4), other(5)], "Refuse", "--initial-cluster-token");
+}
+
+#[test]
+fn wrong_credentials_and_another_cluster_end_a_joiner() {
+    expect(&record(1), &[Answer::Denied("bad password".into())], "Refuse", "(bad password)");
+    let step =
+        |id| Joiner { cluster_id: Some(id), ..joiner(1) }.decide(&record(1), &survey(&[member(view(&[2], &[]))]));
+    assert_eq!(step(7), Step::AddLearner);
+    assert_eq!(step(8), Step::Refuse("a leads to the cluster 7, but --join-cluster-id names 8".into()));
+}
+
+#[test]
+fn a_member_with_only_some_of_the_urls_is_another_one() {
+    let two_urls = Joiner { peer_urls: vec!["http://m1:2380".into(), "http://m1:7001".into()], ..joiner(1) };
+    let step = two_urls.decide(&record(1), &survey(&[member(view(&[1, 2], &[]))]));
+    assert!(matches!(&step, Step::Refuse(why) if why.contains("has the same name")), "{step:?}");
+    expect(&record(1), &[member(ClusterView { leader: 1, ..view(&[1, 2], &[]) })], "Wait", "still hears");
+}
+
+#[test]
+fn the_remedy_for_a_full_cluster_names_the_next_size() {
+    let removed = Record { set_aside: Some("folder".into()), ..record(1) };
+    expect(&removed, &[member(view(&[2, 3, 4], &[]))], "Wait", "set-size 4");
+    let an_hour_ago = Survey { set_aside_ages: vec![REJOIN_WINDOW; 3], ..survey(&[member(view(&[2, 3], &[]))]) };
+    expect_of(&removed, &an_hour_ago, "AddLearner", "");
+}
+
+#[test]
+fn only_a_started_learner_that_may_vote_takes_a_place() {
+    let wants_vote = |change: fn(&mut Joiner, &mut ClusterView)| {
+        let (mut joiner, mut cluster) = (joiner(4), view(&[1, 2], &[3, 4]));
+        change(&mut joiner, &mut cluster);
+        joiner.wants_vote(4, &cluster)
+    };
+    assert!(wants_vote(|_, cluster| cluster.members[2].name.clear()));
+    assert!(wants_vote(|joiner, _| joiner.autopilot.permanent_learners = vec!["m3".into()]));
+    assert!(wants_vote(|_, cluster| cluster.stored.size = Some(4)));
+    assert!(!wants_vote(|_, cluster| cluster.stored.size = Some(2)));
+    assert!(!wants_vote(|_, cluster| cluster.stored = Stored { size: Some(9), is_paused: true, ..Stored::default() }));
+    assert!(!wants_vote(|_, cluster| *cluster = view(&[4], &[3])));
+    assert!(!wants_vote(|joiner, cluster| {
+        (joiner.autopilot.permanent_learners, cluster.stored.size) = (vec!["m4".into()], Some(9));
+    }));
+}
+
+#[test]
+fn the_status_of_the_leader_goes_before_the_keys_of_the_settings() {
+    let keys = Stored { size: Some(5), is_paused: true, token: Some("t".into()), ..Stored::default() };
+    let none = AutopilotStatusResponse::default;
+    for (status, size, is_paused) in [
+        (none(), Some(5), true),
+        (AutopilotStatusResponse { size: 1, ..none() }, Some(1), false),
+        (AutopilotStatusResponse { paused: true, ..none() }, None, true),
+        (AutopilotStatusResponse { members: vec![Default::default()], ..none() }, None, false),
+    ] {
+        assert_eq!(
+            ClusterView::new(Vec::new(), keys.clone(), 2, &status).stored,
+            Stored { size, is_paused, ..keys.clone() }
+        );
+    }
+    let limit = |max_learners| {
+        ClusterView::new(Vec::new(), Stored::default(), 2, &AutopilotStatusResponse { max_learners, ..none() })
+            .learners_max
+    };
+    assert_eq!([0, 1, 2].map(limit), [None, Some(1), Some(2)]);
+}
+
+#[test]
+fn an_added_member_finds_itself_among_members_with_any_names() {
+    let known = |id: u64| state::members::Member {
+        id,
+        peer_urls: joiner(id).peer_urls,
+        name: "m1".into(),
+        ..Default::default()
+    };
+    let existing = ExistingCluster { members: vec![known(10), known(1), known(11)], ..ExistingCluster::default() };
+    let FirstStart { members, existing, .. } = joiner(1).first_start(1, existing);
+    let existing = existing.unwrap();
+    assert!(existing.has_admitted_it);
+    assert_eq!(existing.match_members(&members, "m1").unwrap().member_id, 1);
+}
+
+#[test]
+fn another_cluster_wins_only_with_more_urls_and_more_members() {
+    for after in ["oo x x", "o xx e"] {
+        let mut check = Default::default();
+        assert_eq!([judge(&mut check, "o x x", 0), judge(&mut check, after, 1)], [Some(true), Some(false)], "{after}");
+    }
+}
+
+#[test]
+fn only_an_address_that_is_silent_itself_is_remembered_and_for_half_a_minute() {
+    let verdicts = |steps: [(&str, u64); 3]| {
+        let mut check = Default::default();
+        steps.map(|(urls, secs)| judge(&mut check, urls, secs))
+    };
+    assert_eq!(verdicts([("oxx", 5), ("o--", 34), ("o--", 35)]), [Some(true), Some(true), None]);
+    assert_eq!(verdicts([("oox", 0), ("o--", 1), ("o-e", 2)]), [Some(false), Some(false), None]);
+}
+
+#[test]
+fn the_evidence_tells_a_copy_from_a_split_and_from_another_cluster() {
+    use addresses::{AddressCheck, Identity, Reply};
+    let own = Identity { cluster_id: 1, member_id: 1, leader: 1, removed: vec![2], process: 1 };
+    for (cluster_id, member_id, expected) in [
+        (0xb, 1, "another cluster, b"),
+        (1, 1, "a copy of this member, with the same ID"),
+        (1, 2, "another cluster, with the same ID"),
+    ] {
+        let other = Identity { cluster_id, member_id, leader: member_id, removed: Vec::new(), process: 2 };
+        let replies = vec![("here".to_owned(), Reply::Member(own.clone())), ("there".to_owned(), Reply::Member(other))];
+        let found = AddressCheck::default().update(&own, 3, &[Some(replies)], Duration::ZERO).unwrap();
+        assert_eq!(
+            found.evidence,
+            format!("--join leads to {expected}, at [there], and to this member's cluster 1 at [here]")
+        );
+    }
+}
+
+#[test]
+fn a_removal_needs_a_majority_of_the_known_voters_or_a_cluster_that_was_shrunk() {
+    use removal::Verdict::{Confirmed, Disputed};
+    let own =
+        state::members::Membership::new((1..=5).map(|id| state::members::Member { id, ..Default::default() }), []);
+    let cases: [(&[u64], _, _); 5] = [
+        (&[2, 3, 4], None, Confirmed),
+        (&[2, 3, 8], None, Disputed),
+        (&[2, 3], Some(3), Disputed),
+        (&[2, 3], Some(2), Confirmed),
+        (&[2, 3], Some(1), Confirmed),
+    ];
+    for (voters, size, expected) in cases {
+        let cluster = ClusterView { stored: Stored { size, ..Stored::default() }, ..view(voters, &[9]) };
+        assert_eq!(removal::judge(1, 7, &own, &survey(&[member(cluster)])), expected, "{voters:?} of {size:?}");
+    }
+}

@@ -138,4 +138,10 @@ mod tests {
         assert!(!shows_no_use(&[], &[addition("http://m1:2380")]));
         assert!(!shows_no_use(&[], &[]));
     }
+
+    #[test]
+    fn the_log_must_begin_with_the_addition_of_a_voter() {
+        assert!(!shows_no_use(&[], &[Entry { index: 2, ..addition(DEFAULT_PEER_URL) }]));
+        assert!(!shows_no_use(&[], &[Entry { index: 1, ..Entry::default() }]));
+    }
 }
