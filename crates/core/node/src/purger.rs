@@ -147,4 +147,17 @@ mod tests {
     fn without_a_limit_all_stay() {
         assert_eq!(step(&Purger { wals_max: 0, ..purger(10) }, None, 0), (0, None));
     }
+
+    #[test]
+    fn the_pause_shares_ten_seconds_among_the_segments_that_still_wait() {
+        assert_eq!(step(&purger(26), None, u64::MAX), (1, Some(500)));
+    }
+
+    #[test]
+    fn only_the_newest_snapshot_files_stay() {
+        let purger = purger(0);
+        let paths = Vec::from_iter((1..=7).map(|n| purger.dir.snap().join(format!("{:016x}-{n:016x}.snap", 1))));
+        paths.iter().for_each(|path| drop(purger.disk.open(path, Open::Create { mode: 0o600 }).unwrap()));
+        assert_eq!(purger.purge_snapshots().unwrap(), paths[..2]);
+    }
 }

@@ -337,3 +337,40 @@ fn assemble(
         notes,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(log_bytes_max: usize) -> BootOptions {
+        let node = Config { log_bytes_max, lease_checkpoint_persist: true, ..Config::default() };
+        BootOptions::new(Arc::new(disk::MemDisk::new(1)), "/data", node, Vec::new())
+    }
+
+    /// The log counts twice, because the unwritten changes take as much.
+    #[test]
+    fn a_memory_limit_shrinks_the_log_and_the_cache_in_proportion() {
+        let shares = [5000, 1000, 500, 100].map(|bytes| {
+            let limited = BootOptions { backend_cache_bytes: 400, ..options(300) }.within_memory(bytes);
+            (limited.node.log_bytes_max, limited.backend_cache_bytes)
+        });
+        assert_eq!(shares, [(300, 400), (300, 400), (150, 200), (30, 40)]);
+    }
+
+    #[test]
+    fn the_state_obeys_the_flags_but_keeps_room_for_unwritten_changes() {
+        let dir = MemberDir::new("/data".as_ref(), None);
+        for (log_bytes_max, unwritten_bytes_max) in [(1000, 4 * 1024 * 1024), (9_000_000, 9_000_000)] {
+            let flags = BootOptions {
+                quota_backend_bytes: 7,
+                backend_cache_bytes: 8,
+                index_changes_min: 9,
+                ..options(log_bytes_max)
+            };
+            let state = flags.state_options(&dir, 1);
+            assert_eq!((state.quota, state.cache_bytes, state.index_changes_min), (Quota::Bytes(7), 8, 9));
+            assert_eq!((state.index_path, state.lease_checkpoint_persist), (Some(dir.key_index()), true));
+            assert_eq!(state.unwritten_bytes_max, unwritten_bytes_max);
+        }
+    }
+}

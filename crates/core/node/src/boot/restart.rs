@@ -298,3 +298,14 @@ pub(super) fn commit_to(commit: u64, contents: &mut Contents, wal: &mut Wal) -> 
     wal.sync()?;
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_is_logged_in_the_text_form_of_protobuf() {
+        let conf = ConfState { voters: vec![1, 20], learners: vec![3], ..ConfState::default() };
+        assert_eq!(conf_state_text(&conf), "voters:1 voters:20 learners:3");
+    }
+}

@@ -115,3 +115,30 @@ fn resembles_v2_request(bytes: &[u8]) -> bool {
         rest => V2_METHODS.iter().any(|method| rest.strip_prefix(*method).is_some_and(|next| !is_cluster_path(next))),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb::V2Request;
+
+    use super::*;
+
+    fn encoded(method: &str, path: &str) -> Vec<u8> {
+        state::v2::encode_request(&V2Request { method: method.into(), path: path.into(), ..V2Request::default() })
+    }
+
+    #[test]
+    fn a_write_of_a_v2_key_is_recognised_with_any_one_byte_wrong() {
+        let long = format!("/1/{}", "k".repeat(130));
+        for (method, path) in [("PUT", "/1/k"), ("POST", "/2/users"), ("DELETE", &long)] {
+            let sound = encoded(method, path);
+            for wrong in 0..sound.len() {
+                let mut bytes = sound.clone();
+                bytes[wrong] ^= 0x40;
+                assert!(resembles_v2_request(&bytes), "{method} {path}, byte {wrong}");
+            }
+        }
+        for (method, path) in [("PUT", "/0/version"), ("PUT", "/0/members/1/attributes"), ("SYNC", "")] {
+            assert!(!resembles_v2_request(&encoded(method, path)), "{method} {path}");
+        }
+    }
+}

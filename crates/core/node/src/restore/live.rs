@@ -119,3 +119,45 @@ impl File for Unlocked<Arc<dyn File>> {
         refuse()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use disk::MemDisk;
+
+    use super::*;
+
+    #[test]
+    fn the_unlocked_disk_reads_a_locked_file_and_changes_nothing() {
+        let (disk, dir, path) = (MemDisk::new(1), Path::new("/d"), Path::new("/d/file"));
+        disk.create_dir_all(dir, 0o700).unwrap();
+        let owner = disk.open(path, Open::Create { mode: 0o600 }).unwrap();
+        owner.write_all_at(0, b"data").unwrap();
+        assert!(!is_in_use(&disk, path));
+        assert!(owner.try_lock(Lock::FlockExclusive).unwrap() && is_in_use(&disk, path));
+
+        let unlocked = Unlocked(Arc::new(disk.clone()) as Arc<dyn Disk>);
+        let (file, mut read) = (unlocked.open(path, Open::Write).unwrap(), [0; 9]);
+        assert!(file.try_lock(Lock::FlockShared).unwrap());
+        assert_eq!((file.read_at(1, &mut read).unwrap(), &read[..3], file.len().unwrap()), (3, &b"ata"[..], 4));
+        assert_eq!((unlocked.list(dir).unwrap(), unlocked.metadata(path).unwrap().len), (vec!["file".to_owned()], 4));
+
+        let operations = disk.operations();
+        let changes = [
+            unlocked.create_dir_all(Path::new("/other"), 0o700),
+            unlocked.rename(path, Path::new("/d/other")),
+            unlocked.remove_file(path),
+            unlocked.remove_dir_all(dir),
+            unlocked.sync_dir(dir),
+            file.write_all_at(0, b"x"),
+            file.sync_data(),
+            file.sync_all(),
+            file.set_len(0),
+            file.allocate(9),
+        ];
+        assert_eq!(
+            changes.map(|result| result.map_err(|error| error.kind())),
+            [Err(io::ErrorKind::ReadOnlyFilesystem); 10]
+        );
+        assert_eq!(disk.operations(), operations);
+    }
+}

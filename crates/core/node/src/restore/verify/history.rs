@@ -190,4 +190,55 @@ mod tests {
         history.add(&name, Bytes::from_static(b"\xff"));
         assert_eq!(history.problems().len(), 2);
     }
+
+    #[test]
+    fn a_compaction_excuses_only_what_it_may_have_removed() {
+        const NO_PREDECESSOR: &str = "has no predecessor";
+        let two_versions = vec![(3, "a", 3, 1), (5, "a", 3, 2)];
+        for (compacted, records, expected) in [
+            ((5, 5), two_versions.clone(), Some("should have been compacted")),
+            ((4, 4), two_versions.clone(), None),
+            ((6, 5), two_versions, None),
+            ((5, 5), vec![(5, "a", 3, 2)], None),
+            ((5, 0), vec![(4, "a", 3, 2)], None),
+            ((5, 5), vec![(5, "a", 3, 1)], Some(NO_PREDECESSOR)),
+            ((5, 5), vec![(5, "a", 5, 2)], Some(NO_PREDECESSOR)),
+            ((5, 5), vec![(4, "a", 5, 2)], Some(NO_PREDECESSOR)),
+            ((5, 5), vec![(4, "a", 0, 0)], None),
+            ((5, 5), vec![(6, "a", 0, 0)], Some("does not exist")),
+            ((2, 2), vec![(2, "a", 0, 0), (3, "a", 2, 1)], Some("directly follows a deletion")),
+            ((2, 2), vec![(2, "a", 0, 0), (3, "a", 3, 2)], Some("directly follows a deletion")),
+            ((0, 0), vec![(2, "a", 2, 1), (2, "b", 2, 1)], Some("duplicate revision")),
+            ((0, 0), vec![(2, "", 2, 2)], Some(NO_PREDECESSOR)),
+        ] {
+            let found = problems(compacted, &records);
+            assert_eq!(found.len(), usize::from(expected.is_some()), "{records:?}: {found:?}");
+            assert!(expected.is_none_or(|text| found[0].ends_with(text)), "{records:?}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_transaction_may_write_a_key_twice_at_the_compacted_revision() {
+        let mut history = RecordHistory::new((5, 5));
+        for sub in 0..2 {
+            let kv = KeyValue {
+                key: "a".into(),
+                create_revision: 5,
+                mod_revision: 5,
+                version: sub + 1,
+                ..KeyValue::default()
+            };
+            history.add(&Revision { main: 5, sub }.to_bytes(), kv.encode_to_vec().into());
+        }
+        assert_eq!((history.problems(), history.alive()), (&[][..], 1));
+    }
+
+    #[test]
+    fn the_list_of_problems_is_bounded() {
+        let mut history = RecordHistory::new((0, 0));
+        let with_unknown_mark = [&Revision { main: 2, sub: 0 }.to_bytes()[..], b"x"].concat();
+        (0..150).for_each(|_| history.add(&with_unknown_mark, Bytes::new()));
+        assert_eq!((history.problems().len(), history.records), (PROBLEMS_MAX, 150));
+        assert!(history.problems()[0].contains("is not a valid revision"));
+    }
 }
