@@ -144,6 +144,31 @@ impl<'a> Cluster<'a> {
         Err(failure)
     }
 
+    /// Errs unless the learner answers now, and knows of no fault in its data. In an idle cluster, a leader would promote one
+    /// that has died.
+    pub async fn check_learner(&self, learner: &Member) -> Result<(), String> {
+        let mut failure = "it has no client URL".to_owned();
+        for url in &learner.client_urls {
+            let client = self.ctx.quiet_client(url, true).map_err(|error| error.to_string())?;
+            match client.until(Some(self.ctx.deadline())).call(&methods::STATUS, StatusRequest {}).await {
+                Ok(status) if status.header.is_some_and(|header| header.member_id == learner.id) => {
+                    // Only Quorate has these metrics.
+                    let page = metrics_page(self.ctx, url).await.unwrap_or_default();
+                    let faults = ["quorate_data_damaged", "quorate_data_differing_members"];
+                    let is_sound = faults.iter().all(|name| Metrics(&page).value(name).unwrap_or(0) == 0);
+                    return if is_sound {
+                        Ok(())
+                    } else {
+                        Err("its data is damaged or differs; run `doctor`".to_owned())
+                    };
+                }
+                Ok(_) => failure = format!("{url} leads to another member"),
+                Err(error) => failure = format!("{url}: {error}"),
+            }
+        }
+        Err(failure)
+    }
+
     /// Who is ready, and who is connected with whom.
     pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut rows = self.reported_readiness().await?;

@@ -55,7 +55,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let urls = urls.transpose().map_err(Exit::bad_args)?.map(|urls| urls.iter().map(ToString::to_string).collect());
     context::run(invocation, async |ctx| {
         let mut cluster = Cluster::new(ctx)?;
-        let plan = Plan::new(&cluster.readiness().await?, &invocation.text(0), invocation.flags.get(NAME), urls)?;
+        let rows = cluster.readiness().await?;
+        let members = rows.iter().filter_map(|row| row.member.as_ref());
+        let started: Vec<u64> = members.filter(|member| !member.name.is_empty()).map(|member| member.id).collect();
+        let plan = Plan::new(&rows, &invocation.text(0), invocation.flags.get(NAME), urls)?;
         cluster.widen().await?;
         let remove = async |old: &Member| {
             persist(deadline, async || cluster.remove(old, |other| other.id != old.id).await).await
@@ -65,7 +68,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
         print(&persist(deadline, async || plan.add(&cluster).await).await?)?;
         let mut listed_at = Instant::now();
-        persist(deadline, async || plan.promote(&cluster, &mut listed_at).await).await?;
+        persist(deadline, async || plan.promote(&cluster, &started, &mut listed_at).await).await?;
         print(&format!("{} is a voter\n", plan.name))?;
         match plan.old.as_ref().filter(|_| !plan.old_goes_first) {
             Some(old) => remove(old).await,
@@ -148,7 +151,12 @@ impl Plan {
     }
 
     /// It goes by the URLs, because a member with `--join` takes another ID.
-    async fn promote(&self, cluster: &Cluster<'_>, listed_at: &mut Instant) -> Result<(), Halt> {
+    async fn promote(
+        &self,
+        cluster: &Cluster<'_>,
+        started_before: &[u64],
+        listed_at: &mut Instant,
+    ) -> Result<(), Halt> {
         let members = cluster.members().await?;
         if members.iter().any(|member| has_any(member, &self.peer_urls)) {
             *listed_at = Instant::now();
@@ -158,7 +166,12 @@ impl Plan {
         match members.iter().find(|member| has_any(member, &self.peer_urls) && !member.name.is_empty()) {
             None => Err(Halt::Wait(format!("{} has not started yet", self.name))),
             Some(Member { is_learner: false, .. }) => Ok(()),
-            Some(&Member { id, .. }) => {
+            Some(learner @ &Member { id, .. }) => {
+                // A learner that starts while this command waits has just shown that it runs.
+                if started_before.contains(&id) {
+                    let unfit = |why| Halt::Wait(format!("{} gets no vote yet: {why}", name_of(learner)));
+                    cluster.check_learner(learner).await.map_err(unfit)?;
+                }
                 cluster.timed().call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await?;
                 Ok(())
             }
