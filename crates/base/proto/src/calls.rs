@@ -9,6 +9,10 @@ pub use self::generated::Method;
 /// that change nothing. Otherwise it refuses them at once, as in etcd: it may lag far behind, while a voter would answer.
 pub const ACCEPTS_LEARNER: &str = "quorate-accepts-learner";
 
+/// The error in the status of an archive whose member may not have the cluster's newest entries. It ends with an election.
+pub const ARCHIVE_LEFT_BEHIND: &str =
+    "the member has no leader or can't catch up, so the archive may lack newer writes";
+
 /// One row of the table.
 #[derive(Debug)]
 pub struct Row {

@@ -163,8 +163,6 @@ pub struct Manifest {
     /// The member whose database this is. Releases up to 0.3.0 don't say.
     #[prost(fixed64, tag = "11")]
     pub(crate) author_id: u64,
-    #[prost(bool, tag = "12")]
-    pub(crate) is_by_learner: bool,
 }
 
 #[cfg(test)]

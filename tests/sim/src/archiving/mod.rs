@@ -79,7 +79,7 @@ impl archive::Member for View<'_> {
 
     /// Runs with an archive have no member whose data differs.
     fn standing_of(&self, _: u64) -> archive::Standing {
-        archive::Standing::Voter
+        archive::Standing::Sound
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {

@@ -40,8 +40,8 @@ pub(super) struct Loss {
 #[derive(Clone, Copy)]
 pub(super) enum Doubt {
     AuthorDiffers,
-    /// A learner that differs is removed, and its successor can't learn why.
-    LearnerRemoved,
+    /// A member that differs is removed, and its successor can't learn why.
+    AuthorRemoved,
 }
 
 impl Doubt {
@@ -131,8 +131,8 @@ impl KnownArchive {
         let Some(snapshot) = self.snapshot else { return };
         match member.standing_of(snapshot.author_id) {
             Standing::Differs => self.doubt = Some((snapshot.number, Doubt::AuthorDiffers)),
-            Standing::NoMember if snapshot.is_by_learner => self.doubt = Some((snapshot.number, Doubt::LearnerRemoved)),
-            Standing::NoMember | Standing::Learner | Standing::Voter => {}
+            Standing::Removed => self.doubt = Some((snapshot.number, Doubt::AuthorRemoved)),
+            Standing::Sound => {}
         }
     }
 

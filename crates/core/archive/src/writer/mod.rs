@@ -67,11 +67,11 @@ pub trait Member {
 /// What this member knows of a member, which may be itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    Voter,
-    Learner,
+    /// Nothing is known against it.
+    Sound,
     /// Its data differs from that of other members, and is not known to be right.
     Differs,
-    NoMember,
+    Removed,
 }
 
 #[derive(Clone)]

@@ -22,7 +22,6 @@ pub(super) struct Upload {
     pub mark: Mark,
     /// The writer's clock when the snapshot was taken.
     taken: Time,
-    is_by_learner: bool,
     /// `None` until the archive has the piece at whose end the snapshot stands.
     pub manifest: Option<Manifest>,
     /// The next object, encoded.
@@ -49,13 +48,16 @@ impl ObjectKind {
 impl Upload {
     /// `None` if the member has no suitable snapshot yet.
     pub fn begin(context: &Context, member: &mut dyn Member, now: Now) -> Option<Upload> {
+        // The new snapshot would be in doubt at once, and call for the next one.
+        if member.standing_of(context.options.member_id) != Standing::Sound {
+            return None;
+        }
         let source = member.snapshot()?;
         let index = source.last().index;
         let mark = context.marks.from(index, 1).first().copied().filter(|mark| mark.index == index);
         let mark = mark.filter(|_| index >= context.archive.end().index)?;
         let (chunks, taken, advanced_at) = (source.stream(), now.wall, now.monotonic);
-        let is_by_learner = member.standing_of(context.options.member_id) == Standing::Learner;
-        Some(Upload { chunks, mark, taken, is_by_learner, manifest: None, unsent: None, advanced_at })
+        Some(Upload { chunks, mark, taken, manifest: None, unsent: None, advanced_at })
     }
 
     pub fn is_retrying(&self) -> bool {
@@ -81,7 +83,6 @@ impl Upload {
             lease_ttl_secs_min: options.lease_ttl_secs_min,
             lease_checkpoint_persist: options.lease_checkpoint_persist,
             author_id: options.member_id,
-            is_by_learner: self.is_by_learner,
         });
     }
 

@@ -71,7 +71,7 @@ pub struct Cluster {
     pub now: Now,
     /// Of the next keys.
     pub prefix: &'static str,
-    /// Of the member that has created the first archiver. All others are voters.
+    /// Of the member that has created the first archiver. All others are sound.
     pub first_standing: Standing,
     disk: Arc<dyn Disk>,
     wal: Wal,
@@ -104,7 +104,7 @@ impl Member for TestMember<'_> {
     }
 
     fn standing_of(&self, member_id: u64) -> Standing {
-        if member_id == 1 { self.first_standing } else { Standing::Voter }
+        if member_id == 1 { self.first_standing } else { Standing::Sound }
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
@@ -126,7 +126,7 @@ impl Cluster {
         Cluster {
             store: Arc::default(),
             prefix: "key",
-            first_standing: Standing::Voter,
+            first_standing: Standing::Sound,
             now: Now { monotonic: Duration::ZERO, wall: START },
             wal: Wal::create(disk.clone(), Path::new("/wal"), 1, CLUSTER_ID, options).unwrap(),
             state: State::open(StateOptions::new(disk.clone(), "/db", 1)).unwrap(),

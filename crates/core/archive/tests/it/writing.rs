@@ -57,34 +57,25 @@ fn a_follower_takes_over_from_a_silent_writer_which_then_stands_by() {
 }
 
 #[test]
-fn a_snapshot_is_replaced_if_its_author_differs_or_was_a_learner_that_is_gone() {
-    use Standing::{Differs, Learner, NoMember, Voter};
-    for (then, now, is_doubted) in [
-        (Voter, Differs, true),
-        (Learner, Differs, true),
-        (Learner, NoMember, true),
-        (Voter, NoMember, false),
-        (Learner, Voter, false),
-    ] {
-        let mut cluster = Cluster::new();
-        cluster.first_standing = then;
-        let mut author = cluster.archiver(CLUSTER_ID);
-        cluster.put(2);
-        cluster.run(&mut author, 1);
+fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
+    for standing in [Standing::Differs, Standing::Removed, Standing::Sound] {
+        let is_doubted = standing != Standing::Sound;
+        let (mut cluster, mut author) = Cluster::archived();
         let mut successor = cluster.archiver(CLUSTER_ID);
+        cluster.first_standing = standing;
+        assert_eq!(cluster.run(&mut author, 2), [], "{standing:?}");
         cluster.put(1);
-        cluster.first_standing = now;
         cluster.run(&mut successor, 1);
         // A repair of the author doesn't mend its snapshot.
-        cluster.first_standing = Voter;
+        cluster.first_standing = Standing::Sound;
         cluster.run(&mut successor, 1);
         let status = successor.writer.status();
-        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, now == Differs), "{then:?} {now:?}");
+        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, standing == Standing::Differs));
         successor.is_leader = true;
         cluster.run(&mut successor, 60);
         let status = successor.writer.status();
         assert_eq!((status.is_restorable, status.error), (true, None));
-        assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{then:?} {now:?}");
+        assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{standing:?}");
     }
 }
 

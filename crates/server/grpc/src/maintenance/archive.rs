@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::call::admission::admit;
 use member::failure::status;
 use member::handle::MemberHandle;
-use proto::calls::Method;
+use proto::calls::{ARCHIVE_LEFT_BEHIND, Method};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
 use tonic::{Request, Response, Status};
 
@@ -33,7 +33,7 @@ impl ArchiveService {
         let (report, is_left_behind) = tokio::join!(shared_state.fresh_report(), self.is_left_behind());
         let mut response = shared_state.response(report);
         if is_left_behind && response.error.is_empty() {
-            response.error = "the member can't catch up with the leader, so the archive may lack newer writes".into();
+            response.error = ARCHIVE_LEFT_BEHIND.to_owned();
         }
         Ok(Response::new(ArchiveStatusResponse { header, ..response }))
     }

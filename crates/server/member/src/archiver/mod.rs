@@ -255,11 +255,12 @@ impl archive::Member for Host {
     }
 
     fn standing_of(&self, member_id: u64) -> Standing {
-        match self.shared.published.reader.view().members().get(member_id) {
-            _ if self.shared.gauges.differs(member_id) => Standing::Differs,
-            Some(member) if member.is_learner => Standing::Learner,
-            Some(_) => Standing::Voter,
-            None => Standing::NoMember,
+        if self.shared.published.reader.view().members().is_removed(member_id) {
+            Standing::Removed
+        } else if self.shared.gauges.differs(member_id) {
+            Standing::Differs
+        } else {
+            Standing::Sound
         }
     }
 

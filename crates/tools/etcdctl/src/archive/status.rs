@@ -8,6 +8,7 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, Code, methods};
 use ctl_common::archive::wants_json;
+use proto::calls::ARCHIVE_LEFT_BEHIND;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
 use serde_json::{Value, json};
@@ -82,6 +83,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// show only in the lag. An archive that is ahead of the member may be that of an earlier cluster.
 fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) -> bool {
     !status.incomplete
+        && status.error != ARCHIVE_LEFT_BEHIND
         && (wanted..=status.header.unwrap_or_default().revision).contains(&status.revision)
         && u128::try_from(status.lag_ms).is_ok_and(|lag_ms| lag_ms <= waited.as_millis())
 }

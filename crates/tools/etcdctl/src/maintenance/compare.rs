@@ -91,8 +91,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
         let id = find_member(members.iter(), &invocation.text(0))?.id;
         let urls = &invocation.flags.get(METRICS_URLS)[..];
-        let measure = |member| async move { Row { member, sample: sample(ctx, member, urls, duration).await } };
-        let rows = join_all(members.iter().map(measure)).await;
+        // All first pages are read before any second one, however long a member takes.
+        let firsts = join_all(members.iter().map(|member| first_page(ctx, member, urls))).await;
+        tokio::time::sleep(duration).await;
+        let measure = |(member, first)| async move { Row { member, sample: sample(ctx, member, first).await } };
+        let rows = join_all(members.iter().zip(firsts).map(measure)).await;
         let (own, others): (Vec<&Row<'_>>, Vec<&Row<'_>>) = rows.iter().partition(|row| row.member.id == id);
         let (name, comparisons) = (name_of(own[0].member), own[0].comparisons()?);
         let newest = others.iter().filter_map(|row| row.revision()).max();
@@ -118,24 +121,31 @@ fn follows(own: &Row<'_>, others: &[&Row<'_>]) -> Option<bool> {
     Some(after(own)? >= others_before && others_after >= before(own)?)
 }
 
-async fn sample(ctx: &Context, member: &Member, metrics_urls: &[String], duration: Duration) -> Result<Sample, String> {
+struct FirstPage {
+    url: String,
+    page: String,
+    read_at: Instant,
+}
+
+async fn first_page(ctx: &Context, member: &Member, metrics_urls: &[String]) -> Result<FirstPage, String> {
     let mut failure = "it has not started".to_owned();
     for url in metrics_urls.iter().chain(&member.client_urls) {
         match page_of(ctx, member, url).await {
-            Ok(first) => {
-                let began = Instant::now();
-                tokio::time::sleep(duration).await;
-                let page = page_of(ctx, member, url).await?;
-                let cpu_secs = |page: &str| Metrics(page).number("process_cpu_seconds_total");
-                let used_secs = cpu_secs(&page).zip(cpu_secs(&first)).map(|(after, before)| after - before);
-                // It is negative if the member has restarted meanwhile.
-                let cores = used_secs.filter(|secs| *secs >= 0.0).map(|secs| secs / began.elapsed().as_secs_f64());
-                return Ok(Sample { page, cores, first_index: Metrics(&first).value(APPLIED_INDEX) });
-            }
+            Ok(page) => return Ok(FirstPage { url: url.clone(), page, read_at: Instant::now() }),
             Err(error) => failure = error,
         }
     }
     Err(failure)
+}
+
+async fn sample(ctx: &Context, member: &Member, first: Result<FirstPage, String>) -> Result<Sample, String> {
+    let first = first?;
+    let page = page_of(ctx, member, &first.url).await?;
+    let cpu_secs = |page: &str| Metrics(page).number("process_cpu_seconds_total");
+    let used_secs = cpu_secs(&page).zip(cpu_secs(&first.page)).map(|(after, before)| after - before);
+    // It is negative if the member has restarted meanwhile.
+    let cores = used_secs.filter(|secs| *secs >= 0.0).map(|secs| secs / first.read_at.elapsed().as_secs_f64());
+    Ok(Sample { page, cores, first_index: Metrics(&first.page).value(APPLIED_INDEX) })
 }
 
 async fn page_of(ctx: &Context, member: &Member, url: &str) -> Result<String, String> {
