@@ -144,29 +144,34 @@ impl<'a> Cluster<'a> {
         Err(failure)
     }
 
-    /// Errs unless the learner answers now, and knows of no fault in its data. In an idle cluster, a leader would promote one
-    /// that has died.
+    /// Errs unless the learner applies a new entry, and reports no fault in its data. In an idle cluster, a leader would promote
+    /// one that has died or is cut off. A learner of etcd refuses logins, so only its metrics can tell.
     pub async fn check_learner(&self, learner: &Member) -> Result<(), String> {
-        let mut failure = "it has no client URL".to_owned();
+        let index = self.new_entry().await?;
+        tokio::time::sleep(PAUSE).await;
         for url in &learner.client_urls {
-            let client = self.ctx.quiet_client(url, true).map_err(|error| error.to_string())?;
-            match client.until(Some(self.ctx.deadline())).call(&methods::STATUS, StatusRequest {}).await {
-                Ok(status) if status.header.is_some_and(|header| header.member_id == learner.id) => {
-                    // Only Quorate has these metrics.
-                    let page = metrics_page(self.ctx, url).await.unwrap_or_default();
-                    let faults = ["quorate_data_damaged", "quorate_data_differing_members"];
-                    let is_sound = faults.iter().all(|name| Metrics(&page).value(name).unwrap_or(0) == 0);
-                    return if is_sound {
-                        Ok(())
-                    } else {
-                        Err("its data is damaged or differs; run `doctor`".to_owned())
-                    };
-                }
-                Ok(_) => failure = format!("{url} leads to another member"),
-                Err(error) => failure = format!("{url}: {error}"),
+            let page = metrics_page(self.ctx, url).await.unwrap_or_default();
+            let metrics = Metrics(&page);
+            let reports = |name: &str| metrics.value(name).unwrap_or(0) > 0;
+            if metrics.member_id() != Some(learner.id) {
+                continue;
+            } else if reports("quorate_data_damaged") || reports("quorate_data_differing_members") {
+                return Err("it reports damaged or differing data; run `doctor`".to_owned());
             }
+            let applied = metrics.value("etcd_server_proposals_applied_total").unwrap_or(0).unsigned_abs();
+            return if applied >= index { Ok(()) } else { Err("it has not caught up".to_owned()) };
         }
-        Err(failure)
+        Err(format!("its metrics can't be read; if it runs and is sound, use `member promote {:x}`", learner.id))
+    }
+
+    /// Commits an entry that changes nothing. Returns an index that is not below it.
+    async fn new_entry(&self) -> Result<u64, String> {
+        let listed = self.timed().call(&methods::ALARM, AlarmRequest::default()).await;
+        let header = listed.map_err(|error| error.to_string())?.header.unwrap_or_default();
+        let members = self.members().await.map_err(|error| error.to_string())?;
+        let voter = members.iter().find(|member| member.id == header.member_id).ok_or("the members have changed")?;
+        let client = self.client_of(voter, header.cluster_id).await?.until(Some(self.ctx.deadline()));
+        Ok(client.call(&methods::STATUS, StatusRequest {}).await.map_err(|error| error.to_string())?.raft_index)
     }
 
     /// Who is ready, and who is connected with whom.
