@@ -61,6 +61,8 @@ pub(super) struct KnownArchive {
     pub is_damaged: bool,
     /// With the number of the snapshot. It outlasts a repair of the author.
     doubt: Option<(u64, Doubt)>,
+    /// This member's ID, and when it gave up data that differed. It is looked at once, because the clock may have gone back.
+    pub repair: Option<(u64, Time)>,
     /// When a scheduled check last passed.
     pub verified: Time,
     /// When this member last read the end of the archive; `None` if it has to do so at once.
@@ -85,6 +87,7 @@ impl KnownArchive {
             snapshot: None,
             is_damaged: false,
             doubt: None,
+            repair: None,
             verified: Time::default(),
             refreshed_at: None,
             proved: None,
@@ -129,6 +132,9 @@ impl KnownArchive {
     /// Notes whether there is a reason to doubt the newest snapshot.
     pub fn check_author(&mut self, member: &dyn Member) {
         let Some(snapshot) = self.snapshot else { return };
+        if self.repair.take().is_some_and(|(id, time)| id == snapshot.author_id && snapshot.clock_us <= time.0) {
+            self.doubt = Some((snapshot.number, Doubt::AuthorDiffers));
+        }
         match member.standing_of(snapshot.author_id) {
             Standing::Differs => self.doubt = Some((snapshot.number, Doubt::AuthorDiffers)),
             Standing::Removed => self.doubt = Some((snapshot.number, Doubt::AuthorRemoved)),
@@ -140,6 +146,12 @@ impl KnownArchive {
     pub fn doubt(&self) -> Option<Doubt> {
         let (number, doubt) = self.doubt?;
         (self.snapshot?.number == number).then_some(doubt)
+    }
+
+    /// Whether a member that differs writes on after its own snapshot. It can't take a better one.
+    pub fn is_held_by_differing_author(&self) -> bool {
+        let author_id = self.snapshot.map(|snapshot| snapshot.author_id);
+        matches!(self.doubt(), Some(Doubt::AuthorDiffers)) && self.head.piece().map(|head| head.writer_id) == author_id
     }
 
     /// A clock that was set back by more than the interval counts too, so that it does not suspend snapshots.

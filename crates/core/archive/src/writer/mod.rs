@@ -243,6 +243,11 @@ impl Writer {
         self.context.archive.is_damaged = true;
     }
 
+    /// Before its start, this member had data that differed until this time.
+    pub fn note_repair(&mut self, time: Time) {
+        self.context.archive.repair = Some((self.context.options.member_id, time));
+    }
+
     fn is_writing(&self) -> bool {
         matches!(self.role, Role::Writing(_))
     }
@@ -254,6 +259,9 @@ impl Writer {
             return Ok(step);
         }
         let Some(applied) = self.context.marks.newest() else { return Ok(Step::Idle) };
+        if self.is_writing() && !self.context.can_write(member) {
+            self.stand_by();
+        }
         if self.is_refresh_due(member, now) {
             if self.refresh(now)? {
                 return Ok(Step::FoundLoss);
@@ -314,6 +322,15 @@ impl Context {
     fn grown(&mut self, head: Option<PieceHeader>, last_number: u64, now: Now) {
         self.archive.grown(head, last_number, now);
         self.marks.forget_before(self.archive.end().index);
+    }
+
+    fn is_sound(&self, member: &dyn Member) -> bool {
+        member.standing_of(self.options.member_id) == Standing::Sound
+    }
+
+    /// A member that differs has the right log, but can't begin a chain.
+    fn can_write(&self, member: &dyn Member) -> bool {
+        self.is_sound(member) || !self.archive.needs_snapshot()
     }
 
     /// Ends the present failure.

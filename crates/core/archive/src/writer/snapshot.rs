@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mvcc::SnapshotChunks;
 
 use super::session::{PieceKind, Session, Step};
-use super::{Context, Member, Notice, Now, Standing, WriterOptions};
+use super::{Context, Member, Notice, Now, WriterOptions};
 use crate::error::Result;
 use crate::format::{self, Fingerprint, Manifest, PieceHeader, Position};
 use crate::marks::Mark;
@@ -49,7 +49,7 @@ impl Upload {
     /// `None` if the member has no suitable snapshot yet.
     pub fn begin(context: &Context, member: &mut dyn Member, now: Now) -> Option<Upload> {
         // The new snapshot would be in doubt at once, and call for the next one.
-        if member.standing_of(context.options.member_id) != Standing::Sound {
+        if !context.is_sound(member) {
             return None;
         }
         let source = member.snapshot()?;

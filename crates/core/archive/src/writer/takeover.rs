@@ -122,7 +122,9 @@ impl Context {
     fn is_own_turn(&self, member: &dyn Member, now: Now) -> bool {
         let silence = self.archive.silence(now);
         let is_late = self.overdue(member, now).is_some_and(|overdue| overdue.min(silence) >= SILENCE_MAX);
-        member.is_leader() || is_late || (self.archive.needs_snapshot() && silence >= SNAPSHOT_SILENCE_MAX)
+        let lacks_snapshot = self.archive.needs_snapshot() && silence >= SNAPSHOT_SILENCE_MAX;
+        let can_do_better = self.archive.is_held_by_differing_author() && self.is_sound(member);
+        self.can_write(member) && (member.is_leader() || is_late || lacks_snapshot || can_do_better)
     }
 
     /// For how much longer than expected the oldest unarchived entry has waited.

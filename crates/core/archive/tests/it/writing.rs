@@ -64,18 +64,50 @@ fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
         let mut successor = cluster.archiver(CLUSTER_ID);
         cluster.first_standing = standing;
         assert_eq!(cluster.run(&mut author, 2), [], "{standing:?}");
+        let status = author.writer.status();
+        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, standing == Standing::Differs));
         cluster.put(1);
         cluster.run(&mut successor, 1);
         // A repair of the author doesn't mend its snapshot.
         cluster.first_standing = Standing::Sound;
-        cluster.run(&mut successor, 1);
-        let status = successor.writer.status();
-        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, standing == Standing::Differs));
         successor.is_leader = true;
         cluster.run(&mut successor, 60);
         let status = successor.writer.status();
         assert_eq!((status.is_restorable, status.error), (true, None));
         assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{standing:?}");
+    }
+}
+
+#[test]
+fn a_sound_follower_takes_over_from_an_author_that_differs_and_goes_on_writing() {
+    let (mut cluster, mut author) = Cluster::archived();
+    let mut follower = cluster.archiver(CLUSTER_ID);
+    (cluster.first_standing, author.is_leader) = (Standing::Differs, false);
+    for _ in 0..10 {
+        cluster.put(1);
+        cluster.run(&mut author, 4);
+        cluster.run(&mut follower, 1);
+    }
+    assert_eq!((author.writer.status().is_writing, follower.writer.status().is_writing), (false, true));
+    assert_eq!((cluster.spans().len(), follower.writer.status().error), (2, None));
+}
+
+#[test]
+fn a_member_that_differs_does_not_claim_an_archive_that_it_cannot_begin() {
+    let mut cluster = Cluster::new();
+    cluster.first_standing = Standing::Differs;
+    let mut leader = cluster.archiver(CLUSTER_ID);
+    cluster.put(1);
+    assert_eq!(cluster.run(&mut leader, 90), []);
+}
+
+#[test]
+fn a_member_replaces_its_snapshot_from_before_a_repair_once() {
+    for (repaired_at_secs, snapshots) in [(0, 1), (u64::from(u32::MAX), 2)] {
+        let (mut cluster, mut leader) = Cluster::archived();
+        leader.writer.note_repair(archive::Time(repaired_at_secs * 1_000_000));
+        cluster.run(&mut leader, 10);
+        assert_eq!(cluster.spans().len(), snapshots);
     }
 }
 

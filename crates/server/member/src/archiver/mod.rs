@@ -158,7 +158,11 @@ impl PreparedArchiver {
             shared.published.status.get().last_index,
         );
         let timekeeper = Timekeeper::start(times, shared_state.clone())?;
-        let writer = Writer::new(options, shared_state.marks.clone(), earlier, now(shared_state.clock));
+        let kept = wal::MemberDir::new(&config.data_dir, None).kept(options.disk.as_ref());
+        let mut writer = Writer::new(options, shared_state.marks.clone(), earlier, now(shared_state.clock));
+        if let Some(repair) = kept.iter().rfind(|kept| kept.reason == wal::aside::Reason::Differed) {
+            writer.note_repair(archive::Time(repair.unix_secs.saturating_add(1).saturating_mul(1_000_000)));
+        }
         let key_watch = KeyWatch::start(&destination, shared_state.clone())?;
         let checker = Checker::new(destination, &config.data_dir);
         let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
