@@ -90,7 +90,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let mut members = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?.members;
         members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
         let id = find_member(members.iter(), &invocation.text(0))?.id;
-        let urls = &invocation.flags.get(METRICS_URLS)[..];
+        let urls = invocation.flags.get(METRICS_URLS);
         // All first pages are read before any second one, however long a member takes.
         let firsts = join_all(members.iter().map(|member| first_page(ctx, member, urls))).await;
         tokio::time::sleep(duration).await;
