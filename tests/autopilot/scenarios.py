@@ -115,6 +115,27 @@ def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
         c.servers[1].await_line("no place is free")
 
 
+def returns_before_the_spare(c: Cluster, *flags: str) -> None:
+    c.found(*flags)
+    c.join(4, *flags).ready()
+    c.await_members("m1 m2 m3 (m4)")
+    c.wipe_and_await(2)
+    eventually("a write at m2", lambda: c.ctl("put", "a", "b", at=[2]), tolerated=(Failed,))
+    c.kill(3)
+    eventually("a removal", lambda: c.ctl("member", "remove", f"{c.members()['m3']:x}", at=[1, 2]), tolerated=(Failed,))
+    c.await_members("m1 m2 m4")
+
+
+@scenario
+def a_wiped_voter_returns_before_the_spare(c: Cluster) -> None:
+    returns_before_the_spare(c, "--autopilot", "--autopilot-stable-after=1s")
+
+
+@scenario
+def a_wiped_voter_returns_before_a_spare_that_promotes_itself(c: Cluster) -> None:
+    returns_before_the_spare(c, "--max-learners=2")
+
+
 @scenario
 def a_replacement_is_not_ready_while_the_dead_voter_counts(c: Cluster) -> None:
     """The long wait leaves the removal to the test."""

@@ -16,12 +16,14 @@ pub mod stored;
 mod syncs;
 #[cfg(test)]
 mod tests;
+mod vacancy;
 
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
 use proto::reports::{MemberReadiness, MemberReport};
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
+pub use vacancy::Vacancy;
 
 /// The time between two rounds.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -94,6 +96,8 @@ struct Seen {
     is_leader: bool,
     is_learner: bool,
     stays_learner: bool,
+    /// See [`Vacancy::wait_of`].
+    vacancy_wait: Duration,
     /// `None` unless it answers, keeps up with the log, and is not stopping.
     healthy_for: Option<Duration>,
     /// Whether it has just answered a heartbeat.

@@ -105,7 +105,12 @@ impl Membership<'_> {
             Some(size) => format!("the size is {size}, and the living voters are {living}"),
             None => "no size limits the voters".to_owned(),
         };
+        let has_vacancy = self.size.is_some_and(|size| self.voters().count() < size);
         match best {
+            Some((spare, _)) if has_vacancy && !spare.vacancy_wait.is_zero() => {
+                let left = seconds(spare.vacancy_wait);
+                notes.push(format!("Will promote {} in {left}, unless the removed voter returns: {why}.", spare.name));
+            }
             Some((spare, healthy_for)) if healthy_for >= self.options.stable_after => {
                 let reason =
                     format!("Promotes {}: it has been healthy for {}; {why}.", spare.name, seconds(healthy_for));

@@ -12,7 +12,7 @@ use crate::leadership::Leadership;
 use crate::membership::Membership;
 use crate::stored::Stored;
 use crate::syncs::Syncs;
-use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, disconnected, name_of};
+use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, Vacancy, disconnected, name_of};
 
 const DEAD: &str = "dead";
 const SILENT: &str = "silent";
@@ -79,6 +79,7 @@ pub struct Autopilot {
     silences: BTreeMap<u64, Silence>,
     syncs: BTreeMap<u64, Syncs>,
     priorities: BTreeMap<u64, u64>,
+    vacancy: Vacancy,
     /// From when on the leadership may move again, after this member has moved it, and after any member.
     after_own_handover: Duration,
     after_any_handover: Duration,
@@ -120,6 +121,7 @@ impl Autopilot {
     pub fn round(&mut self, options: &Options, raft: &RaftView<'_>, inputs: &Inputs) -> Option<Decision> {
         let RaftView { now, term, leader, committed, .. } = *raft;
         self.note_reports(raft, inputs);
+        self.vacancy.note(raft.members, now);
         let period = self.period.take().filter(|period| period.lasts(term, leader, now));
         self.release_brake(raft, inputs, period.is_none());
         self.silences.retain(|id, silence| !inputs.reports.contains_key(id) && now <= silence.noted_at + GAP_MAX);
@@ -326,6 +328,7 @@ impl Autopilot {
             is_leader,
             is_learner: member.is_learner,
             stays_learner: options.stays_learner(member),
+            vacancy_wait: self.vacancy.wait_of(id, now),
             healthy_for,
             is_heard: answers,
             silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },

@@ -118,6 +118,42 @@ fn a_spare_is_promoted_before_a_dead_voter_is_removed() {
 }
 
 #[test]
+fn the_place_of_a_removed_voter_is_held_for_a_while() {
+    let after_removal = || {
+        let mut cluster = Cluster::new(3, 1);
+        assert_eq!(cluster.run(20), []);
+        cluster.members.retain(|member| member.id != 2);
+        assert_eq!(cluster.run(3), []);
+        cluster
+    };
+    let mut cluster = after_removal();
+    assert!(
+        cluster.notes().starts_with("Will promote m4 in 8s, unless the removed voter returns"),
+        "{}",
+        cluster.notes()
+    );
+    assert_eq!(cluster.run(100), [(7, Promote(4))]);
+    let mut cluster = after_removal();
+    cluster.members.push(Member { id: 5, name: "m2".into(), ..Member::default() });
+    cluster.reports.insert(5, MemberReport { id: 5, priority: 1, ..MemberReport::default() });
+    assert_eq!(cluster.run(100), []);
+}
+
+#[test]
+fn no_place_is_held_against_a_later_learner_or_while_a_dead_voter_counts() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.options.stable_after = Duration::ZERO;
+    let learner = cluster.members.pop().unwrap();
+    assert_eq!(cluster.run(20), []);
+    cluster.members[1] = learner;
+    assert_eq!(cluster.run(100), [(0, Promote(4))]);
+    let mut cluster = Cluster::new(5, 2);
+    assert_eq!(cluster.run(20), []);
+    cluster.down = vec![2, 3];
+    assert_eq!(cluster.run(100), [(29, Promote(7)), (30, Remove(3)), (31, Promote(6)), (32, Remove(2))]);
+}
+
+#[test]
 fn a_dead_voter_stays_without_a_ready_spare_a_majority_or_permission() {
     type Change = fn(&mut Cluster);
     let cases: [(Change, &str); 8] = [

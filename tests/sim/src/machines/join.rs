@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use autopilot::Vacancy;
 use autopilot::stored::{self, SettingKeys};
 use config::{Config, member_options};
 use node::joining::addresses::{self, AddressCheck, Identity, Reply};
@@ -111,8 +112,9 @@ impl Tasks {
                 Err(Halt::Again)
             }
             Step::Found(founding) => Ok(founding.first_start()),
-            Step::Remove(id) => self.take_place(pid, joiner, record, &found, Some(id)).await,
-            Step::AddLearner => self.take_place(pid, joiner, record, &found, None).await,
+            step @ (Step::Remove(_) | Step::AddLearner | Step::AddVoter) => {
+                self.take_place(pid, joiner, record, &found, step).await
+            }
         }
     }
 
@@ -130,15 +132,16 @@ impl Tasks {
         join_all(urls.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
 
-    /// Removes the `earlier` member, or else adds this one.
+    /// Removes the earlier member, or else adds this one.
     async fn take_place(
         &self,
         pid: Pid,
         joiner: &Joiner,
         record: &mut Record,
         found: &Found,
-        earlier: Option<u64>,
+        step: Step,
     ) -> Result<FirstStart, Halt> {
+        let earlier = if let Step::Remove(id) = step { Some(id) } else { None };
         let (via, cluster_id, view) = found.cluster().expect("the step rests on a cluster's answer");
         let others = view.members.iter().filter(|member| Some(member.id) != earlier);
         let versions = join_all(others.map(|other| self.cluster_version(pid, other))).await;
@@ -146,12 +149,12 @@ impl Tasks {
         if cluster_versions.is_empty() {
             return Err(Halt::Wait("no other member answers at its peer URL".to_owned()));
         }
-        if earlier.is_some() {
-            record.set_aside = None;
+        if let Some(id) = earlier {
+            record.note_earlier(id, view);
         }
         self.save(pid, joiner, record);
         let peer_url = joiner.peer_urls[0].clone();
-        let change = earlier.map_or(Change::Add { peer_url, as_learner: true }, Change::Remove);
+        let change = earlier.map_or(Change::Add { peer_url, as_learner: step == Step::AddLearner }, Change::Remove);
         let changed = self.request(Some(pid), via, async |server| self.change_members(server, change).await).await;
         let members =
             changed.map_err(|error| Halt::Retry(format!("the cluster does not take the change yet: {error}")))?;
@@ -160,6 +163,9 @@ impl Tasks {
             self.save(pid, joiner, record);
             self.world().count("earlier member removed");
             return Err(Halt::Again);
+        }
+        if step == Step::AddVoter {
+            self.world().count("voter returned before a spare");
         }
         let id = members.iter().find(|member| member.peer_urls == joiner.peer_urls).expect("it was added").id;
         let convert = |Member { id, name, peer_urls, client_urls, is_learner }| state::members::Member {
@@ -245,6 +251,7 @@ impl Tasks {
         let joiner = member_options::joiner(config);
         let mut failures = 0;
         let mut current_since = None;
+        let mut vacancy = Vacancy::default();
         for turn in 1_usize.. {
             self.sleep(pause_after(failures)).await;
             let Status { id, leader, .. } = self.status(pid)?;
@@ -255,7 +262,9 @@ impl Tasks {
             }
             current_since = is_current.then(|| current_since.unwrap_or(self.now()));
             let is_stable = current_since.is_some_and(|since| joiner.is_stable(self.now() - since));
-            let asked = if is_stable && !is_voter { self.ask_for_vote(pid, &joiner, turn).await } else { Ok(()) };
+            vacancy.note(&self.members(pid)?, self.now());
+            let may_ask = is_stable && !is_voter && vacancy.wait_of(id, self.now()).is_zero();
+            let asked = if may_ask { self.ask_for_vote(pid, &joiner, turn).await } else { Ok(()) };
             failures = if asked.is_ok() { 0 } else { failures + 1 };
             if let Err(reason) = asked {
                 self.world().log(pid.machine).insert("waiting to become a voter", reason);

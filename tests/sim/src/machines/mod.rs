@@ -28,7 +28,7 @@ pub use self::flags::abilities;
 use crate::panic_text;
 
 /// What many seeds must have had, beside the runner's events.
-pub const MACHINE_EVENTS: [&str; 7] = [
+pub const MACHINE_EVENTS: [&str; 8] = [
     "data set aside",
     "earlier member removed",
     "founder agreed again",
@@ -36,6 +36,7 @@ pub const MACHINE_EVENTS: [&str; 7] = [
     "removal disputed",
     "snapshot installed",
     "states compared",
+    "voter returned before a spare",
 ];
 
 /// The seed decides delays, losses and what a power failure keeps.

@@ -52,9 +52,18 @@ pub struct Record {
     pub was_unused: bool,
     /// How many earlier members it has removed.
     pub removals: u32,
+    /// Whether one of them was a voter.
+    pub was_voter: bool,
 }
 
 impl Record {
+    /// Comes before [`Step::Remove`], whose response may get lost.
+    pub fn note_earlier(&mut self, id: u64, cluster: &ClusterView) {
+        // Somebody has given it a place again.
+        self.set_aside = None;
+        self.was_voter |= cluster.members.iter().any(|member| member.id == id && !member.is_learner);
+    }
+
     fn was_removed(&self) -> bool {
         self.set_aside.is_some() && !self.was_unused
     }
@@ -168,6 +177,8 @@ pub enum Step {
     /// Remove the member that this one was on an earlier disk, and count that in the record.
     Remove(u64),
     AddLearner,
+    /// Take back the place of the earlier member. The cluster then has as many voters as before its removal.
+    AddVoter,
 }
 
 /// How a member starts for the first time.
@@ -293,7 +304,23 @@ impl Joiner {
         if let Some(why) = why_not_rejoin(&survey.set_aside_ages).filter(|_| was_removed) {
             return Step::Wait(why);
         }
+        if record.was_voter && self.would_lose_place(cluster) {
+            return Step::AddVoter;
+        }
         self.why_no_learner(cluster).map_or(Step::AddLearner, Step::Wait)
+    }
+
+    /// Whether a spare would take a free place before this member could earn it as a learner. The limit on learners may
+    /// not even admit it beside the spare.
+    fn would_lose_place(&self, cluster: &ClusterView) -> bool {
+        let ClusterView { members, stored, .. } = cluster;
+        let voters = members.iter().filter(|member| !member.is_learner).count();
+        let has_place = stored.size.or(self.size).is_some_and(|size| voters < size);
+        has_place && members.iter().any(|member| self.is_spare(member))
+    }
+
+    fn is_spare(&self, member: &Member) -> bool {
+        member.is_learner && !member.name.is_empty() && !self.autopilot.stays_learner(member)
     }
 
     fn why_no_learner(&self, cluster: &ClusterView) -> Option<String> {
@@ -336,11 +363,9 @@ impl Joiner {
     /// don't take the same one.
     pub fn wants_vote(&self, id: u64, cluster: &ClusterView) -> bool {
         let ClusterView { members, stored, .. } = cluster;
-        let is_spare =
-            |member: &Member| member.is_learner && !member.name.is_empty() && !self.autopilot.stays_learner(member);
-        let ahead = members.iter().filter(|other| !other.is_learner || (is_spare(other) && other.id < id)).count();
+        let ahead = members.iter().filter(|other| !other.is_learner || (self.is_spare(other) && other.id < id)).count();
         let has_place = stored.size.or(self.size).is_none_or(|size| ahead < size);
-        has_place && !stored.is_paused && members.iter().any(|member| member.id == id && is_spare(member))
+        has_place && !stored.is_paused && members.iter().any(|member| member.id == id && self.is_spare(member))
     }
 }
 

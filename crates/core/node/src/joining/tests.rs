@@ -127,6 +127,22 @@ fn places_are_counted() {
 }
 
 #[test]
+fn only_a_former_voter_takes_a_free_place_before_a_spare() {
+    let after = |earlier: ClusterView| {
+        let mut record = record(1);
+        record.note_earlier(1, &earlier);
+        record
+    };
+    let (voter, learner) = (after(view(&[1, 2, 3], &[4])), after(view(&[2, 3], &[1])));
+    expect(&voter, &[member(view(&[2, 3], &[4]))], "AddVoter", "");
+    expect(&voter, &[member(view(&[2, 3], &[]))], "AddLearner", "");
+    expect(&voter, &[member(view(&[2, 3, 4], &[5]))], "Wait", "beside m5");
+    expect(&learner, &[member(view(&[2, 3], &[4]))], "Wait", "beside m4");
+    let paused = Stored { is_paused: true, ..Stored::default() };
+    expect(&voter, &[member(ClusterView { stored: paused, ..view(&[2, 3], &[4]) })], "Wait", "paused");
+}
+
+#[test]
 fn nothing_is_founded_while_members_of_a_cluster_call() {
     let all = || survey(&[1, 2, 3].map(empty));
     expect_of(&record(1), &Survey { has_listened: false, ..all() }, "Wait", "listens");

@@ -140,8 +140,7 @@ impl Entry<'_> {
                 logging::info("founding a cluster", &fields);
                 Ok(founding.first_start())
             }
-            Step::Remove(id) => self.change_members(&found, Some(id)).await,
-            Step::AddLearner => self.change_members(&found, None).await,
+            step @ (Step::Remove(_) | Step::AddLearner | Step::AddVoter) => self.change_members(&found, step).await,
         }
     }
 
@@ -190,8 +189,9 @@ impl Entry<'_> {
         Ok(self.save()?)
     }
 
-    /// Removes the `earlier` member, or else adds this one. What could keep it from starting is checked first.
-    async fn change_members(&mut self, found: &Found, earlier: Option<u64>) -> Result<FirstStart, Halt> {
+    /// Removes the earlier member, or else adds this one. What could keep it from starting is checked first.
+    async fn change_members(&mut self, found: &Found, step: Step) -> Result<FirstStart, Halt> {
+        let earlier = if let Step::Remove(id) = step { Some(id) } else { None };
         let joiner = &self.join.joiner;
         let (cluster_id, view, client) = found.cluster().ok_or_else(|| Halt::Wait("no member answers".to_owned()))?;
         // This process answers there with an error.
@@ -201,9 +201,8 @@ impl Entry<'_> {
         let others: Vec<&Member> = view.members.iter().filter(|member| Some(member.id) != earlier).collect();
         let mut existing = self.ask_peers(cluster_id, &others).await?;
         existing.check_versions(options::version(self.join.config.compat_version)).map_err(ServeError::from)?;
-        if earlier.is_some() {
-            // Somebody has given it a place again.
-            self.record.set_aside = None;
+        if let Some(id) = earlier {
+            self.record.note_earlier(id, view);
         }
         // This also shows that the directory is writable.
         self.save()?;
@@ -217,11 +216,12 @@ impl Entry<'_> {
             self.save()?;
             return Err(Halt::Again);
         }
-        let request = MemberAddRequest { peer_urls: joiner.peer_urls.clone(), is_learner: true };
+        let is_learner = step == Step::AddLearner;
+        let request = MemberAddRequest { peer_urls: joiner.peer_urls.clone(), is_learner };
         let added = client.call(&methods::MEMBER_ADD, request).await?;
         let id = added.member.unwrap_or_default().id;
         let fields = [("cluster-id", format!("{cluster_id:x}").into()), ("local-member-id", format!("{id:x}").into())];
-        logging::info("joined as a learner", &fields);
+        logging::info(if is_learner { "joined as a learner" } else { "took back its place as a voter" }, &fields);
         existing.members = added.members.iter().map(joining::from_proto).collect();
         Ok(joiner.first_start(id, existing))
     }

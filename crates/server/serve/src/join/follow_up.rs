@@ -2,6 +2,7 @@
 //! whether it was removed. One whose address seems wrong says so.
 
 use super::{Join, WaitLog, pause_after};
+use autopilot::Vacancy;
 use autopilot_driver::AutopilotDriver;
 use client::methods;
 use config::Url;
@@ -9,7 +10,7 @@ use member::driver::Phase;
 use member::handle::MemberHandle;
 use node::Event;
 use node::joining::{ClusterView, NO_MAJORITY};
-use proto::etcdserverpb::MemberPromoteRequest;
+use proto::etcdserverpb::{Member, MemberPromoteRequest};
 use std::sync::Arc;
 use std::time::Instant;
 use telemetry::logging;
@@ -41,6 +42,7 @@ impl Join {
             let mut log = WaitLog::default();
             let mut failures = 0;
             let mut current_since = None;
+            let (began, mut vacancy) = (Instant::now(), Vacancy::default());
             for turn in 1_usize.. {
                 tokio::time::sleep(pause_after(failures)).await;
                 let leader = handle.shared.published.status.get().leader;
@@ -57,8 +59,11 @@ impl Join {
                 }
                 current_since = is_current.then(|| current_since.unwrap_or_else(Instant::now));
                 let is_stable = current_since.is_some_and(|since| self.joiner.is_stable(since.elapsed()));
-                let asked = if is_stable && !is_voter {
-                    self.ask_for_vote(&handle, &autopilot, leader, turn).await
+                let members = handle.view().members().to_proto();
+                vacancy.note(&members, began.elapsed());
+                let must_wait = !vacancy.wait_of(handle.shared.identity.member_id, began.elapsed()).is_zero();
+                let asked = if is_stable && !is_voter && !must_wait {
+                    self.ask_for_vote(&handle, &autopilot, members, leader, turn).await
                 } else {
                     Ok(())
                 };
@@ -116,11 +121,11 @@ impl Join {
         &self,
         handle: &MemberHandle,
         autopilot: &AutopilotDriver,
+        members: Vec<Member>,
         leader: u64,
         turn: usize,
     ) -> Result<(), PromotionError> {
         let id = handle.shared.identity.member_id;
-        let members = handle.view().members().to_proto();
         let known = ClusterView {
             members,
             stored: autopilot.stored().map_err(PromotionError::Settings)?,
