@@ -7,7 +7,7 @@ import subprocess
 from functools import partial
 
 from cluster import Cluster, expect, fetch
-from harness import Failed, eventually
+from harness import Failed, eventually, output
 from scenarios import AUTOPILOT, scenario
 
 
@@ -224,6 +224,30 @@ def a_second_cluster_that_the_first_one_calls_is_reported(c: Cluster) -> None:
     expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 200])
     eventually("the removal", lambda: c.ctl("member", "remove", f"{old_id:x}", at=[1]), tolerated=(Failed,))
     await_page(c, 3, "metrics", "quorate_join_other_cluster 0")
+
+
+@scenario
+def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: Cluster) -> None:
+    c.found()
+    c.ctl("snapshot", "save", str(c.folder / "backup.db"), at=[1])
+    for member in (1, 2, 3):
+        c.kill(member)
+    token = "--initial-cluster-token=restored"
+    for member in (1, 2):
+        shutil.rmtree(c.servers[member].dir)
+        place = [f"--name=m{member}", f"--data-dir={c.servers[member].dir}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
+        whole = f"--initial-cluster={c.initial_cluster([1, 2, 3])}"
+        output(c.attempt("etcdutl", "snapshot", "restore", c.folder / "backup.db", *place, whole, token))
+        c.join(member, token)
+    eventually("a write", lambda: c.ctl("put", "k", "restored", at=[1]), tolerated=(Failed,))
+    c.servers[3].start()
+    c.servers[3].await_line("as after a restore")
+    eventually("m3 is named", lambda: "another cluster is in use on m3" in c.attempt(*c.command("doctor", at=[1])).stdout)
+    c.kill(3)
+    c.servers[3].dir.rename(c.folder / "before")
+    c.join(3, token).ready()
+    c.await_members("m1 m2 m3")
+    expect(eventually("a read", lambda: c.ctl("get", "k", "--print-value-only", at=[3]), tolerated=(Failed,)), "restored\n")
 
 
 @scenario

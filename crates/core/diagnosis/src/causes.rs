@@ -54,6 +54,10 @@ pub(crate) fn fold(cluster: &Cluster<'_>, findings: Vec<Finding>) -> Vec<Finding
     groups.fold("certificate", |cause, effect| {
         effect.kind == "peer-certificate" && is_same_member(cause, effect) && certificates::breaks_links(cluster, cause)
     });
+    groups.fold("two-clusters", |cause, effect| {
+        let both_are_displaced = [cause, effect].iter().all(|finding| cluster.is_displaced(finding.member_id));
+        effect.kind == "member-unreachable" && both_are_displaced
+    });
     // One firewall or name server fails many connections in the same way.
     for kind in ["link-broken", "client-url-unusable", "endpoint-unreachable"] {
         groups.fold(kind, fails_alike);

@@ -6,6 +6,7 @@ use proto::reports::link_facts::Cause;
 use proto::reports::member_facts::Detail;
 use proto::reports::{ClusterFacts, IntegrityFacts, LinkFacts, MemberFacts};
 
+use crate::facts::OTHER_CLUSTER;
 use crate::finding::shown;
 use crate::readiness;
 
@@ -148,6 +149,11 @@ impl<'a> Cluster<'a> {
         !has_told_status
             && self.links_to(id).next().is_some()
             && self.links_to(id).all(|(_, link)| !link.error.is_empty())
+    }
+
+    /// Whether only a member of another cluster answers at its peer URL.
+    pub fn is_displaced(&self, id: u64) -> bool {
+        !self.is_running(id) && self.links_to(id).any(|(_, link)| link.error.contains(OTHER_CLUSTER))
     }
 
     /// Whether a link between this member and another one that is up fails, for all packets or for large ones.

@@ -25,7 +25,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     if let Some((id, conflicts)) = seeing_other.max_by_key(|(_, conflicts)| conflicts.outnumbered) {
         findings.push(other_cluster(cluster, id, conflicts));
     } else if let Some((id, conflicts)) = all().find(|(_, conflicts)| !conflicts.strangers.is_empty()) {
-        findings.push(strangers(cluster, id, conflicts));
+        let evidence = evidence(cluster, id, &conflicts.strangers);
+        findings.push(left_behind(cluster, &evidence).unwrap_or_else(|| strangers(cluster, id, evidence)));
     }
     for (id, conflicts) in all() {
         findings.extend(conflicts.stopped_steps.iter().map(|step| {
@@ -144,12 +145,29 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
     ))
 }
 
+/// If this cluster works, and the machine of one of its members runs another one, that machine is the odd one. Its data may
+/// still be the newer, so the remedy keeps it.
+fn left_behind(cluster: &Cluster<'_>, evidence: &str) -> Option<Finding> {
+    let ids = || cluster.members.iter().map(|member| member.id).filter(|id| cluster.is_displaced(*id));
+    let first = ids().next().filter(|_| cluster.takes_changes())?;
+    let names = cluster.names(ids());
+    let finding = critical("two-clusters", format!("The data of another cluster is in use on {names}"))
+        .because(format!("That happens to a machine that was off during a restore. {evidence}"))
+        .so("This cluster works without it. Clients that have only that address fail, or get the other cluster's data.")
+        .remedy(format!(
+            "If this cluster has the data that you want, stop {names}, move the data directory there away, and keep it. \
+             Then start with --join and this cluster's --initial-cluster-token, or use `etcdctl member replace`."
+        ));
+    Some(finding.of(first))
+}
+
 /// Which of the clusters has the wanted data is unknown here, so the remedy discards nothing.
-fn strangers(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
+fn strangers(cluster: &Cluster<'_>, id: u64, evidence: String) -> Finding {
     let name = cluster.name(id);
     critical("two-clusters", format!("Another cluster expects one of its members at the address of {name}"))
-        .because(evidence(cluster, id, &conflicts.strangers))
-        .so(format!("{name} may have lost its data, and started a second cluster. Clients may then use both."))
+        .because(evidence)
+        .so("Either the callers were off during a restore, or this cluster was started anew after a loss of data. Clients \
+             may use both.")
         .remedy(
             "Compare the data of the two clusters. Stop the members of the cluster that you don't want, and keep their data \
              directories. If you want both, remove the member with this address from the other cluster.",

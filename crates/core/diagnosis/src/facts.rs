@@ -9,6 +9,8 @@ use proto::reports::{ClusterFacts, MemberFacts};
 const OVERDUE_ENTRIES: u64 = 5000;
 /// How the error of an endpoint or of an attempt begins if the login got no response. The password may well be right.
 pub const LOGIN_TIMEOUT: &str = "the login has timed out";
+/// A part of the error of a link that leads to another cluster. Earlier releases have this text too.
+pub const OTHER_CLUSTER: &str = "a member of another cluster answers";
 const HIDDEN: &str = "only root may see the cause";
 
 /// Keeps the more detailed facts of a member. Of a member that tells nothing, the first reason is kept.

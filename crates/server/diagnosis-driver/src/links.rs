@@ -1,6 +1,7 @@
 //! Requests to the peer URLs of other members. Members of etcd answer all but the one for facts.
 
 use crate::Doctor;
+use diagnosis::facts::OTHER_CLUSTER;
 use diagnosis::timeline::millis;
 use futures_util::future::{join_all, select_ok};
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
@@ -59,7 +60,7 @@ pub(crate) struct Reply {
 enum LinkError {
     #[error(transparent)]
     Request(#[from] RequestError),
-    #[error("{url}: a member of another cluster answers, whose ID is {cluster:x}")]
+    #[error("{url}: {OTHER_CLUSTER}, whose ID is {cluster:x}")]
     OtherCluster { url: String, cluster: u64 },
     #[error("it has no peer URL")]
     NoUrl,

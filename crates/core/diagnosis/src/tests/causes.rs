@@ -105,3 +105,19 @@ fn a_fault_of_the_past_hides_nothing_that_goes_on() {
     });
     assert_eq!(titles, ["Writes fail at m1", "The process of m1 did not run for seconds"]);
 }
+
+#[test]
+fn a_machine_that_runs_another_cluster_is_blamed_only_by_a_cluster_that_works() {
+    let with = |down: &[u64], error: &str| {
+        after(|cluster| {
+            down.iter().for_each(|id| kill(cluster, *id));
+            let links = cluster.facts.iter_mut().flat_map(|facts| &mut facts.links);
+            links.filter(|link| down.contains(&link.to)).for_each(|link| error.clone_into(&mut link.error));
+            cluster.facts[0].conflicts = Some(ConflictFacts { strangers: "it is called".into(), ..Default::default() });
+        })
+    };
+    let undecided = "Another cluster expects one of its members at the address of m0";
+    assert_eq!(with(&[12], facts::OTHER_CLUSTER), ["The data of another cluster is in use on m2"]);
+    assert_eq!(with(&[12], "refused")[..2], [undecided, "m2 cannot be reached"]);
+    assert_eq!(with(&[11, 12], facts::OTHER_CLUSTER)[..2], [undecided, "m1 cannot be reached"]);
+}

@@ -112,7 +112,14 @@ impl Join {
         let Some((cluster_id, view, _)) = found.cluster() else {
             return log.note("this member has no leader", NO_MAJORITY);
         };
-        if cluster_id == own.cluster_id && view.members.iter().all(|member| member.id != own.member_id) {
+        if cluster_id != own.cluster_id {
+            let reason = format!(
+                "its data is of the cluster {:x}, but --join leads to the cluster {cluster_id:x}, as after a restore; run \
+                 `etcdctl doctor` there",
+                own.cluster_id
+            );
+            log.note("this member has no leader", &reason);
+        } else if view.members.iter().all(|member| member.id != own.member_id) {
             handle.shared.notify(Event::RemovedFromCluster);
         }
     }
