@@ -140,6 +140,24 @@ def a_snapshot_from_etcd_is_installed_without_hard_links(c: Cluster) -> None:
 
 
 @scenario
+def a_member_without_a_needed_segment_stops_only_after_a_new_snapshot(c: Cluster) -> None:
+    """The other scenarios scrub all the time, which would hide whether the member looks by itself."""
+    for member in range(3):
+        c.add(member, c.ours / "etcd", among=range(3), variables={"GOFAIL_FAILPOINTS": ""})
+    c.fill()
+    c.servers[2].await_line("scrubbed the data directory")
+    while len(c.segments(2)) < 2:
+        c.put(0, "large", "x" * 1_000_000)
+    c.segments(2)[0].unlink()
+    answer = c.attempt(*c.command("member", "can-stop", "m2"))
+    has_renewed = c.servers[2].logged("the log is damaged")
+    check(has_renewed or "its log is damaged" in answer.stdout + answer.stderr, answer)
+    c.ctl("member", "can-stop", "m2", "--wait=1m")
+    restart_with(c, 2, lambda: None)
+    check(c.get(2) == ACCOUNT, "m2 has lost data")
+
+
+@scenario
 def directories_that_are_renamed_and_put_back_work_on(c: Cluster) -> None:
     c.start()
     for server in c.servers.values():

@@ -40,7 +40,9 @@ pub use log::{InitialRecords, Options, SEGMENT_BYTES, Wal};
 pub use mark::{CommitMark, LogSpan};
 pub use member::{MemberDir, PreparedDir};
 pub use names::exists;
-pub use open::{Opened, Repaired, identity, read_all, read_beside_database, repair, valid_snapshot_records, verify};
+pub use open::{
+    Opened, Repaired, identity, needed_segments, read_all, read_beside_database, repair, valid_snapshot_records, verify,
+};
 pub use remains::Remains;
 pub use salvage::read_behind_damage;
 pub use scrub::{LogDamage, LogScrub};

@@ -101,6 +101,17 @@ fn metadata(disk: &dyn Disk, dir: &Path) -> Option<Bytes> {
     names::list(disk, dir).ok()?.0.into_iter().find_map(of_segment)
 }
 
+/// The segments that a start from the snapshot at `index` reads. Fails if one is missing, can't be read, or has lost its
+/// beginning. It reads only that beginning; [`crate::LogScrub`] reads the rest.
+pub fn needed_segments(disk: &dyn Disk, dir: &Path, index: u64) -> Result<Vec<PathBuf>, WalError> {
+    let (all, _) = names::list(disk, dir)?;
+    let check = |segment: Segment| match metadata_of(&segment)? {
+        Some(_) => Ok(segment.path),
+        None => Err(WalError::Corrupt { file: segment.path, offset: 0, reason: "its first records are gone".into() }),
+    };
+    open_for_reading(disk, dir, segments_from(&all, dir, index)?)?.into_iter().map(check).collect()
+}
+
 /// The segments needed to read from a snapshot at `index` on.
 pub(crate) fn segments_from<'a>(all: &'a [SegmentName], dir: &Path, index: u64) -> Result<&'a [SegmentName], WalError> {
     names::from_index(all, index).ok_or_else(|| WalError::FileNotFound { dir: dir.to_path_buf(), index })

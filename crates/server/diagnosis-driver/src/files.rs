@@ -4,12 +4,15 @@
 use crate::next_start::{Start, check_writable, unusable};
 use crate::peer_port;
 use config::{Config, Url};
+use integrity_driver::IntegrityDriver;
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
 use sockets::security::{CertificateFile, Listeners};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tls::{Acceptor, Certificate};
+use wal::WalError;
 
 /// A member needs a few for its next log segment, snapshot and received database.
 const FREE_INODES_MIN: u64 = 16;
@@ -31,6 +34,7 @@ struct Inventory {
     /// Those of the database and of the log, with the setting that names them.
     folders: [(&'static str, PathBuf); 2],
     start: Start,
+    integrity: Arc<IntegrityDriver>,
     listen_peer_urls: Vec<Url>,
 }
 
@@ -41,6 +45,8 @@ pub struct Found {
     pub room: Option<(u64, String)>,
     pub path_without_inodes: Option<String>,
     pub unusable: Vec<UnusableFile>,
+    /// A segment that a start needs is gone, or has lost its beginning.
+    pub log_damage: Option<String>,
     pub is_in_memory: bool,
     /// What the configuration file says now, if there is one.
     pub forces_new_cluster: Option<bool>,
@@ -48,12 +54,12 @@ pub struct Found {
 }
 
 impl Files {
-    pub fn new(config: &Config, certificates: Certificates) -> Files {
+    pub fn new(config: &Config, certificates: Certificates, integrity: Arc<IntegrityDriver>) -> Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
         let listen_peer_urls = config.listen_peer_urls.clone();
-        let inventory = Inventory { certificates, folders, start: Start::new(config), listen_peer_urls };
+        let inventory = Inventory { certificates, folders, start: Start::new(config), integrity, listen_peer_urls };
         Files { inventory: Arc::new(inventory), found: Background::default() }
     }
 
@@ -72,6 +78,7 @@ impl Inventory {
         let without_inodes = disks.iter().find(|(disk, _)| disk.f_files > 0 && disk.f_favail < FREE_INODES_MIN);
         let folders = self.folders.iter().filter_map(|(setting, path)| unusable(setting, path, check_writable(path)));
         let next = self.start.next();
+        let segments = self.integrity.needed_segments();
         // A certificate is presented until the next start, although that start may not need its file.
         let facts_of = |file: &CertificateFile| {
             let is_needed = !next.dropped_tls_files.contains(&file.path);
@@ -81,12 +88,23 @@ impl Inventory {
             certificates: self.certificates.files.iter().flat_map(facts_of).collect(),
             room: with_sizes.map(|(disk, path)| (disk.f_bavail.saturating_mul(disk.f_frsize), path.clone())).min(),
             path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
-            unusable: folders.chain(next.unusable).collect(),
+            log_damage: segments.as_ref().err().filter(|error| error.is_damage()).map(ToString::to_string),
+            unusable: folders.chain(unusable_segment(segments)).chain(next.unusable).collect(),
             is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
             forces_new_cluster: next.forces_new_cluster,
             peer_port_opening: peer_port::opening(&self.certificates, &self.listen_peer_urls),
         }
     }
+}
+
+/// A start opens them for writing, to lock them. The loss of a file or of the directory has a finding of its own.
+fn unusable_segment(segments: Result<Vec<PathBuf>, WalError>) -> Option<UnusableFile> {
+    let (path, error) = match segments {
+        Ok(paths) => paths.into_iter().find_map(|path| check_writable(&path).err().map(|error| (path, error)))?,
+        Err(WalError::Io { path, source, .. }) => (path, source),
+        Err(_) => return None,
+    };
+    if error.kind() == io::ErrorKind::NotFound { None } else { unusable("the log", &path, Err(error)) }
 }
 
 fn is_in_memory(folder: &Path) -> bool {

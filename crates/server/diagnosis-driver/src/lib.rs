@@ -88,6 +88,7 @@ impl Doctor {
         let starts =
             StartRecord::note_start(wal::MemberDir::new(&config.data_dir, None).path(wal::layout::STARTS), now);
         let peer_urls = config.initial_advertise_peer_urls.iter().filter(|url| url.host() != "localhost");
+        let integrity = IntegrityDriver::new(config, member);
         Arc::new(Doctor {
             member: member.clone(),
             activity: activity.clone(),
@@ -105,7 +106,7 @@ impl Doctor {
             join_password: join_password::JoinPassword::new(config),
             latencies: latencies::Latencies::new(config, member),
             trend: trend::Trend::default(),
-            files: files::Files::new(config, certificates),
+            files: files::Files::new(config, certificates, integrity.clone()),
             history: history::History::default(),
             unchecked: unchecked::Unchecked::default(),
             links: Latest::default(),
@@ -115,7 +116,7 @@ impl Doctor {
             services: watch::Sender::default(),
             conflicts: watch::Sender::default(),
             size: watch::Sender::default(),
-            integrity: IntegrityDriver::new(config, member),
+            integrity,
         })
     }
 

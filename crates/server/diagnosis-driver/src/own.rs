@@ -54,6 +54,12 @@ impl Doctor {
         let mut episodes = self.timeline().episodes(self.started_at.elapsed());
         episodes.retain(|episode| episode.kind() != Kind::LockWait || view.kv().key_meta(&episode.detail).is_some());
         let [write_latency, read_latency] = self.latencies.facts().map(Some);
+        let mut integrity = self.integrity.facts();
+        // The scrub may not have seen it yet.
+        if let Some(damage) = files.log_damage.filter(|_| integrity.lost_directory.is_empty()) {
+            integrity.log_damage = damage;
+            integrity.log_damage_needed = true;
+        }
         MemberFacts {
             id,
             detail: Detail::All as i32,
@@ -104,11 +110,7 @@ impl Doctor {
             tells_next_start: true,
             peer_port_opening: files.peer_port_opening.unwrap_or_default(),
             // Only members need the numbers that they compare.
-            integrity: Some(IntegrityFacts {
-                digests: Vec::new(),
-                compaction_hashes: Vec::new(),
-                ..self.integrity.facts()
-            }),
+            integrity: Some(IntegrityFacts { digests: Vec::new(), compaction_hashes: Vec::new(), ..integrity }),
         }
     }
 

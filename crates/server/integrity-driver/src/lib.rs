@@ -19,6 +19,7 @@ mod survey;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -30,7 +31,7 @@ use member::handle::MemberHandle;
 use node::boot::verdict;
 use proto::reports::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
-use wal::MemberDir;
+use wal::{MemberDir, WalError};
 
 /// The longest wait for the applier. It may be busy with a large entry, or wait for a disk that hangs.
 const APPLIER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -159,6 +160,14 @@ impl IntegrityDriver {
             facts.stalled = stalled;
         }
         self.facts()
+    }
+
+    /// The segments that a start would read now, or why it could not. Blocks on the disk.
+    pub fn needed_segments(&self) -> Result<Vec<PathBuf>, WalError> {
+        let snapshot_index = || self.member.published.status.get().snapshot_index;
+        let check = || wal::needed_segments(&disk::RealDisk, self.dir.wal(), snapshot_index());
+        // A new snapshot and a purge may have come between the index and the files.
+        check().or_else(|_| check())
     }
 
     /// Why clients should use other members. Damage alone is no reason, since all members may have some.

@@ -10,7 +10,7 @@ use node::Event;
 use telemetry::logging;
 use tokio::sync::mpsc;
 use wal::aside::{Kept, Reason};
-use wal::{LogDamage, LogScrub, SnapFiles};
+use wal::{LogDamage, LogScrub, SnapFiles, WalError};
 
 use crate::directory::Missing;
 use crate::renewal::Renewal;
@@ -65,7 +65,8 @@ fn may_rest() -> Result<(), String> {
 }
 
 impl Scrub<'_> {
-    /// The pause between two scrubs. A repair ends it, since the new database is on a disk that has just failed.
+    /// The pause between two scrubs. A repair ends it, since the new database is on a disk that has just failed. So does
+    /// the loss of a segment that a start needs.
     fn rest(&mut self, length: Duration) -> Result<(), Ended> {
         let end = Instant::now() + length;
         let repairs = self.driver.repairs();
@@ -73,7 +74,8 @@ impl Scrub<'_> {
             self.pause(end.saturating_duration_since(Instant::now()).min(PAUSE_SLICE))?;
             let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
             lock(&self.driver.facts).repairs_in_last_day = repairs_in_last_day;
-            if may_rest().is_err() || Instant::now() >= end || repairs != self.driver.repairs() {
+            let has_new_damage = self.is_log_sound && self.driver.needed_segments().is_err_and(|it| it.is_damage());
+            if may_rest().is_err() || Instant::now() >= end || repairs != self.driver.repairs() || has_new_damage {
                 return Ok(());
             }
         }
@@ -131,7 +133,10 @@ impl Scrub<'_> {
             }
         }
         let snapshot_index = member.published.status.get().snapshot_index;
-        let needed = log.damage().iter().rfind(|damage| damage.is_needed(snapshot_index));
+        // The reader takes a log whose first segments are gone for one that was purged.
+        let lost = self.driver.needed_segments().err().filter(|error| matches!(error, WalError::FileNotFound { .. }));
+        let lost = lost.map(|error| LogDamage { text: error.to_string(), obsolete_from: Some(u64::MAX) });
+        let needed = log.damage().iter().rfind(|damage| damage.is_needed(snapshot_index)).or(lost.as_ref());
         let text = needed.or(log.damage().last()).map(|damage| damage.text.clone()).unwrap_or_default();
         self.is_log_sound = text.is_empty();
         let before = {

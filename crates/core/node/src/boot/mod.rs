@@ -283,6 +283,7 @@ fn assemble(
         log,
         hard_state,
         applied,
+        snapshot_index,
         seed: options.seed,
     };
     tracing::info!(index = state.consistent().index, "restore consistentIndex");

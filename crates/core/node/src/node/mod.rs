@@ -205,12 +205,14 @@ pub(crate) struct NodeInit {
     /// What the state already contains, as the applier would report it. `index` is that of the snapshot before the
     /// log.
     pub applied: AppliedBatch,
+    /// Of the last recorded snapshot. `log` begins later if the start has left out entries to save memory.
+    pub snapshot_index: u64,
     pub seed: u64,
 }
 
 impl Node {
     pub(crate) fn new(start: NodeInit, now: Now) -> Result<Self, String> {
-        let NodeInit { id, config, ids, claims, log, hard_state, applied, seed } = start;
+        let NodeInit { id, config, ids, claims, log, hard_state, applied, snapshot_index, seed } = start;
         let timeout = config.request_timeout();
         let core = RaftCore::new(id, &config, log, hard_state, applied.index, seed)?;
         let checkpoints = config.lease_checkpoint.then_some(config.lease_checkpoint_interval);
@@ -231,7 +233,7 @@ impl Node {
             deferred_responses: Vec::new(),
             durable_commit: hard_state.commit,
             members: applied.members.clone().unwrap_or_default(),
-            snapshot_index: applied.index,
+            snapshot_index,
             snapshots: SnapshotThrottle::default(),
             backlogs: BTreeMap::new(),
             batch: Vec::new(),

@@ -311,6 +311,22 @@ fn the_scrub_finds_what_a_start_would_refuse_or_lose() {
 }
 
 #[test]
+fn a_deleted_or_emptied_segment_is_noticed_while_a_start_needs_it() {
+    let disk = log();
+    let all = segments(&disk);
+    let needed = |disk: &MemDisk, index| wal::needed_segments(disk, Path::new(DIR), index);
+    assert_eq!(needed(&disk, 0).unwrap(), all);
+    for path in &all[..all.len() - 1] {
+        let damaged = disk.fork(1);
+        damaged.remove_file(path).unwrap();
+        assert!(matches!(needed(&damaged, 0), Err(WalError::FileNotFound { .. })), "{path:?}");
+        write(&damaged, path, &[]);
+        assert!(matches!(needed(&damaged, 0), Err(WalError::Corrupt { .. })), "{path:?}");
+        assert_eq!(needed(&damaged, 17).unwrap(), all[all.len() - 1..], "{path:?}");
+    }
+}
+
+#[test]
 fn the_entries_behind_any_damage_can_be_read_and_none_is_wrong() {
     let disk = log();
     let whole = read_all(&disk, Path::new(DIR), &walpb::Snapshot::default()).unwrap().entries;

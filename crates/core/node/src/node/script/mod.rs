@@ -85,6 +85,7 @@ impl ScriptRunner {
         let start = NodeInit {
             id,
             config,
+            snapshot_index: 0,
             ids: Arc::new(RequestIds::new(id, 0)),
             claims: Arc::default(),
             log: InitialLog { conf_state, entries, ..InitialLog::default() },

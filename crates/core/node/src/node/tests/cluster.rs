@@ -60,6 +60,7 @@ impl Cluster {
             log: InitialLog { conf_state, entries: log.clone(), ..InitialLog::default() },
             hard_state: HardState { term: 1, vote: 0, commit: 3 },
             applied: applied.clone(),
+            snapshot_index: 0,
             seed: 7,
         };
         let mut cluster = Cluster {
