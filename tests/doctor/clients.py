@@ -117,6 +117,7 @@ def renewals_do_not_reach_the_leader(c: Cluster) -> None:
         c.unblock()
     c.ctl("autopilot", "resume")
     check("renewals-fail" not in [each["kind"] for each in findings], findings)
+    check("critical" in [each["level"] for each in findings], findings)
 
 
 def wants_cpu(pid: int) -> bool:

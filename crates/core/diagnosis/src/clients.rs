@@ -16,6 +16,8 @@ const SECONDS_MIN: usize = 5;
 const WINDOW_MS: i64 = 12_000;
 /// A command with a wrong certificate gives up sooner. A program goes on, but may pause for minutes between attempts.
 const HANDSHAKES_SPAN_MS_MIN: i64 = 10_000;
+/// A renewal that has failed after so long has waited for the leader.
+const RENEWAL_WAIT_MS_MIN: i64 = 1000;
 /// Calls are slow if most of them were in so many of the recent seconds.
 const SLOW_SECONDS_MIN: i64 = 8;
 /// As in etcd's alert `etcdGRPCRequestsSlow`.
@@ -74,25 +76,34 @@ fn refused_handshakes(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Find
     is_pattern.then(|| series.tell(finding, &evidence, remedy))
 }
 
-/// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
+/// It is critical if the renewals wait in vain. One that is refused at once is the fault of its client, or of a cause that has
+/// its own finding.
 fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let recent = series.filter(|episode| episode.ended_ms_ago < WINDOW_MS)?;
+    let critical = have_lasted(recent.episodes().filter(|episode| episode.length_ms >= RENEWAL_WAIT_MS_MIN));
+    have_lasted(recent.episodes()).then(|| {
+        Finding {
+            critical,
+            ..warning("renewals-fail", format!("Renewals of leases fail at {}", recent.members(cluster)))
+        }
+        .because(format!("They have failed or got no response for several seconds. {}", last_call(&recent)))
+        .so("Those leases expire, and their clients lose their keys and locks.")
+        .remedy(
+            "Check that these members can connect to the peer URL of the leader, and that the client may write all \
+                 keys of its lease.",
+        )
+        .of_all(recent.member_ids())
+    })
+}
+
+/// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
+fn have_lasted<'a>(renewals: impl Iterator<Item = &'a Episode>) -> bool {
     // The seconds in which one has waited or failed. A client with one renewal at a time fails only every few seconds.
-    let waits = recent.episodes().flat_map(|episode| {
+    let waits = renewals.flat_map(|episode| {
         let seconds = (episode.length_ms / 1000).clamp(1, SECONDS_MIN as i64);
         (episode.ended_ms_ago / 1000..).take(seconds as usize)
     });
-    let has_lasted = waits.collect::<BTreeSet<_>>().len() >= SECONDS_MIN;
-    has_lasted.then(|| {
-        warning("renewals-fail", format!("Renewals of leases fail at {}", recent.members(cluster)))
-            .because(format!("They have failed or got no response for several seconds. {}", last_call(&recent)))
-            .so("Those leases expire, and their clients lose their keys and locks.")
-            .remedy(
-                "Check that these members can connect to the peer URL of the leader, and that the client may write all \
-                 keys of its lease.",
-            )
-            .of_all(recent.member_ids())
-    })
+    waits.collect::<BTreeSet<_>>().len() >= SECONDS_MIN
 }
 
 fn very_slow_calls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {

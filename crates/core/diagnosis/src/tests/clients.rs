@@ -19,6 +19,23 @@ fn renewals_count_if_they_fail_for_longer_than_an_election() {
 }
 
 #[test]
+fn renewals_that_wait_in_vain_are_critical_and_so_is_their_cause() {
+    let levels = |length_ms, is_link_broken: bool| {
+        let mut cluster = healthy();
+        break_links(&mut cluster, |from, to| is_link_broken && (from, to) == (11, 10));
+        let kind = episode::Kind::FailedRenewal as i32;
+        let episode = |age: i64| Episode { kind, ended_ms_ago: age * 1000, length_ms, ..Episode::default() };
+        cluster.facts[1].episodes = (0..5).map(episode).collect();
+        Vec::from_iter(
+            diagnose(&cluster).findings.iter().map(|finding| format!("{} {}", finding.kind, finding.critical)),
+        )
+    };
+    assert_eq!(levels(7000, false), ["renewals-fail true"]);
+    assert_eq!(levels(7000, true), ["link-broken true"]);
+    assert_eq!(levels(2, false), ["renewals-fail false"]);
+}
+
+#[test]
 fn latency_counts_after_seconds_for_most_calls_and_after_minutes_for_a_few() {
     let with = |slow_seconds, slow_minutes| {
         after(|cluster| {
