@@ -161,13 +161,16 @@ def lost_majority(programs: Path, folder: Path) -> None:
 
 
 def pending_pods(programs: Path, folder: Path) -> None:
-    """The check passes only after the resize has taken back a scale-up. `lookups.hooks_of_upgrades` checks that order."""
-    objects = render("--set=replicas=1")
-    with release(programs, folder, objects, 1) as (first,):
-        run_jobs(programs, folder, render("--set=replicas=3"), "pre-upgrade")
-        objects["Job/db-check"]["metadata"]["annotations"]["helm.sh/hook-weight"] = "1"
-        run_jobs(programs, folder, objects, "pre-upgrade")
-        expect("the size", setting(first, "size"), "1")
+    """The hooks take back a scale-up, also if they can't see the running release. `lookups.hooks_of_upgrades` checks those that can."""
+    for count in (1, 2, 3):
+        objects, place = render(f"--set=replicas={count}"), folder / str(count)
+        place.mkdir()
+        with release(programs, place, objects, count) as (first, *_):
+            eventually("the size", lambda: setting(first, "size"))
+            run_jobs(programs, place, render("--set=replicas=5"), "pre-upgrade")
+            expect("the size after the scale-up", setting(first, "size"), "5")
+            run_jobs(programs, place, objects, "pre-upgrade")
+            expect("the size", setting(first, "size"), str(count))
 
 
 def reinstall(programs: Path, folder: Path) -> None:

@@ -1,5 +1,8 @@
 {{- if .Values.hooks.check }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) }}
+{{- /* A tool that only renders the chart can't see the running release. But nothing grows to one replica. */}}
+{{- $shrinks := lt (int .Values.replicas) (int ($running.spec).replicas) }}
+{{- $mayShrink := or $shrinks (and (not $running) (eq (int .Values.replicas) 1)) }}
 ---
 # A StatefulSet restarts its highest pod even if a lower one is down, which can cost the majority.
 apiVersion: batch/v1
@@ -9,7 +12,7 @@ metadata:
   annotations:
     helm.sh/hook: pre-upgrade
     {{- /* Pods that are to go must not fail it, so then it follows the resize. They may never have started. */}}
-    helm.sh/hook-weight: {{ lt (int .Values.replicas) (int ($running.spec).replicas) | ternary "1" "-1" | quote }}
+    helm.sh/hook-weight: {{ $mayShrink | ternary "1" "-1" | quote }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
@@ -17,6 +20,11 @@ spec:
   {{- /* Members must answer clients, and be in touch with their peers. `endpoint health` would also refuse the upgrade that raises the
   quota after an alarm. */}}
   {{- $checks := dict "check" (list "endpoint" "status" "--cluster") "ready" (list "member" "ready") }}
+  {{- /* Two replicas may grow or shrink, and `member ready` refuses two voters below the size in either order. They have no failure to
+  spare anyway, and the resize fails unless they work. From three voters on, missing ones don't count. */}}
+  {{- if and (not $running) (eq (int .Values.replicas) 2) .Values.hooks.resize }}
+  {{- $checks = omit $checks "ready" }}
+  {{- end }}
   template: {{- include "quorate.etcdctlPod" (list . "Never" $checks) | nindent 4 }}
 {{- end }}
 {{- if .Values.hooks.resize }}
