@@ -129,7 +129,7 @@ fn s3(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -
     for key in transport(builder.get_config_value(&AmazonS3ConfigKey::S3Endpoint), authorities)? {
         builder = builder.with_config(AmazonS3ConfigKey::Client(key), "true");
     }
-    let http = Http::new(authorities).map_err(|why| format!("AWS_CA_BUNDLE: {why}"))?;
+    let http = Http::new(authorities, variables).map_err(|why| format!("AWS_CA_BUNDLE: {why}"))?;
     if let Some(provider) = aws_credentials(variables, &http)? {
         builder = builder.with_credentials(provider);
     }
@@ -217,7 +217,7 @@ fn google(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn Ob
     for key in transport(builder.get_config_value(&GoogleConfigKey::BaseUrl), None)? {
         builder = builder.with_config(GoogleConfigKey::Client(key), "true");
     }
-    let (http, file) = (Http::new(None)?, variable(variables, "GOOGLE_APPLICATION_CREDENTIALS")?);
+    let (http, file) = (Http::new(None, variables)?, variable(variables, "GOOGLE_APPLICATION_CREDENTIALS")?);
     if let Some(federation) = file.map(|path| GoogleFederation::read(Path::new(path))).transpose()?.flatten() {
         builder = builder.with_credentials(Renewing::new(federation, issuer_client(&http)?));
     }
@@ -245,7 +245,7 @@ fn azure(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn Obj
     for key in transport(builder.get_config_value(&AzureConfigKey::Endpoint), None)? {
         builder = builder.with_config(AzureConfigKey::Client(key), "true");
     }
-    let builder = builder.with_http_connector(Http::new(None)?);
+    let builder = builder.with_http_connector(Http::new(None, variables)?);
     Ok(Arc::new(builder.with_container_name(&location.bucket).with_retry(retries()).build().map_err(reason)?))
 }
 

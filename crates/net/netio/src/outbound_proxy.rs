@@ -4,7 +4,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use percent_encoding::percent_decode_str;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::no_proxy::NoProxy;
 
@@ -103,6 +103,15 @@ impl OutboundProxy {
             return Err(bad("the host is missing"));
         }
         Ok(OutboundProxy { protocol, host, port, user })
+    }
+
+    /// The URL for an HTTP library. It has the credentials, so it must not be logged.
+    pub fn secret_url(&self) -> String {
+        let encoded = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+        let user = self.user.as_ref().map(|(name, password)| format!("{}:{}@", encoded(name), encoded(password)));
+        // As in Go, the proxy resolves the names.
+        let url = self.to_string().replacen("socks5:", "socks5h:", 1);
+        url.replacen("://", &format!("://{}", user.unwrap_or_default()), 1)
     }
 
     /// The value of the header `Proxy-Authorization`, if there are credentials.

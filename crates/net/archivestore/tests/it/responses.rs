@@ -141,3 +141,23 @@ fn a_forbidden_object_is_missing_only_if_a_listing_lacks_it() {
     assert_eq!(get("log/1"), Err(StoreError::Missing("descriptor".into())));
     assert!(matches!(get("descriptor"), Err(StoreError::Refused(_))));
 }
+
+#[test]
+fn a_proxy_gets_its_credentials_and_no_request_for_the_loopback_address() {
+    let (server, proxy) = (serve(&[(200, "direct")]), serve(&[(200, "by proxy")]));
+    let address = proxy.endpoint.replace("://", "://me:a%40b@");
+    for skips_checks in ["false", "true"] {
+        let variables = variables(&[
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "dummy"),
+            ("AWS_ALLOW_INVALID_CERTIFICATES", skips_checks),
+            ("HTTP_PROXY", &address),
+            ("NO_PROXY", "other.test"),
+        ]);
+        let get = |endpoint: &str| {
+            archivestore::open_with(&format!("s3://b?endpoint={endpoint}"), &variables).unwrap().get("a")
+        };
+        assert_eq!([get(&server.endpoint).unwrap(), get("http://store.test").unwrap()], ["direct", "by proxy"]);
+        assert!(proxy.requests.recv().unwrap().contains("proxy-authorization: basic bwu6yubi"));
+    }
+}
