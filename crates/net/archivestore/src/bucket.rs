@@ -21,14 +21,14 @@ use std::time::Duration;
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
-use futures_util::TryStreamExt;
+use futures_util::{TryFutureExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::failure::{Action, classify};
-use crate::services::Clients;
+use crate::failure::{Action, classify, no_credentials};
+use crate::services::{Client, Clients};
 use crate::{check_name, check_size, is_name};
 
 /// How long a response, or its next part, may take.
@@ -70,20 +70,28 @@ impl BucketStore {
         Ok(BucketStore { clients, prefix, runtime, is_probed: AtomicBool::new(false), _stop: stop })
     }
 
-    fn run<T: Send + 'static, F>(&self, name: &str, call: impl FnOnce(Objects, String) -> F) -> Result<T, StoreError>
+    fn run<T: Send + 'static, F>(
+        &self,
+        action: Action,
+        name: &str,
+        call: impl FnOnce(Objects, String) -> F,
+    ) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
         check_name(name)?;
         let (done, result) = mpsc::sync_channel(1);
-        let call = call(Objects { client: self.clients.current(), prefix: self.prefix.clone() }, name.to_owned());
+        let client = self.clients.current();
+        let call = call(Objects { client: client.objects.clone(), prefix: self.prefix.clone() }, name.to_owned());
+        let credentials = fetch_credentials(client, action, name.to_owned());
+        let call = credentials.and_then(|()| call);
         // The receiver waits below, so sending cannot fail.
         self.runtime.spawn(async move { drop(done.send(call.await)) });
         result.recv().unwrap_or_else(|_| Err(StoreError::Unavailable(format!("the request for {name} was aborted"))))
     }
 
     fn put(&self, name: &str, content: &Bytes) -> Result<(), StoreError> {
-        let put = || self.run(name, |objects, name| objects.create(name, content.clone()));
+        let put = || self.run(Action::Create, name, |objects, name| objects.create(name, content.clone()));
         match put() {
             Err(StoreError::Refused(why))
                 if ["checksum", "content-md5"].iter().any(|word| why.to_lowercase().contains(word)) =>
@@ -119,11 +127,11 @@ impl Store for BucketStore {
     }
 
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
-        match self.run(name, Objects::get) {
+        match self.run(Action::Read, name, Objects::get) {
             // S3 answers so for a missing object if the permission to list is restricted to a prefix.
             Err(StoreError::Refused(why))
                 if why.contains("403 Forbidden: AccessDenied")
-                    && self.run(name, Objects::appears_in_list) == Ok(false) =>
+                    && self.run(Action::List, name, Objects::appears_in_list) == Ok(false) =>
             {
                 Err(StoreError::Missing(name.into()))
             }
@@ -132,11 +140,13 @@ impl Store for BucketStore {
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Result<Vec<Listed>, StoreError> {
-        self.run(folder.trim_end_matches('/'), |objects, folder| objects.list(folder, after.map(str::to_owned)))
+        self.run(Action::List, folder.trim_end_matches('/'), |objects, folder| {
+            objects.list(folder, after.map(str::to_owned))
+        })
     }
 
     fn delete(&self, name: &str) -> Result<(), StoreError> {
-        self.run(name, Objects::delete)
+        self.run(Action::Delete, name, Objects::delete)
     }
 }
 
@@ -210,6 +220,14 @@ impl Objects {
         };
         within(RESPONSE_TIMEOUT, Action::Delete, &name, delete).await
     }
+}
+
+async fn fetch_credentials(client: Client, action: Action, name: String) -> Result<(), StoreError> {
+    let Ok(result) = tokio::time::timeout(RESPONSE_TIMEOUT, (client.fetch_credentials)()).await else {
+        let cause = format!("no credentials: the token service gives no response in {} s", RESPONSE_TIMEOUT.as_secs());
+        return Err(StoreError::Unavailable(action.failed(&name, &cause)));
+    };
+    result.map_err(|error| no_credentials(action, &name, &error))
 }
 
 async fn within<T>(

@@ -86,10 +86,7 @@ impl<I: Issuer> CredentialProvider for Renewing<I> {
         if let Some((credential, _)) = last.as_ref().filter(|(_, issued)| issued.elapsed() < USED_FOR) {
             return Ok(credential.clone());
         }
-        let failed = |why| object_store::Error::Generic {
-            store: "credentials",
-            source: format!("no credentials: {why}").into(),
-        };
+        let failed = |why: String| object_store::Error::Generic { store: "credentials", source: why.into() };
         let credential = Arc::new(self.issuer.issue(&self.client).await.map_err(failed)?);
         *last = Some((credential.clone(), Instant::now()));
         Ok(credential)

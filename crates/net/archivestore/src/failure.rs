@@ -9,6 +9,7 @@ use std::error::Error;
 use archive::store::StoreError;
 
 const STATUS_TEXT: &str = "Server returned non-2xx status code: ";
+const REQUEST_TEXT: &str = "Error performing ";
 const MESSAGE_CHARS_MAX: usize = 200;
 /// Paths at which the machines of the three clouds hand out credentials.
 const METADATA_PATHS: [&str; 3] = ["/latest/", "/computeMetadata/", "/metadata/identity/"];
@@ -42,9 +43,6 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
     let url = request_url(&text);
     let response = Response::find(&text);
     let cause = response.as_ref().map_or_else(|| printable(&innermost(error)), Response::summary);
-    if url.as_ref().is_some_and(is_metadata_service) {
-        return unavailable(&format!("no credentials in the environment, and none from the metadata service: {cause}"));
-    }
     let Some(response) = response else {
         return match (error, url) {
             (object_store::Error::NotImplemented { .. }, _) => refused("conditional writes are switched off"),
@@ -75,13 +73,34 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
     }
 }
 
+/// For an error of the source of credentials. The bucket has not been asked.
+pub(crate) fn no_credentials(action: Action, name: &str, error: &object_store::Error) -> StoreError {
+    let text = error.to_string();
+    let response = Response::find(&text);
+    let cause = response.as_ref().map_or_else(|| printable(&innermost(error)), Response::summary);
+    let cause = match request_url(&text) {
+        Some(url) if is_metadata_service(&url) => {
+            let cause = format!("no credentials in the environment, and none from the metadata service: {cause}");
+            return StoreError::Unavailable(action.failed(name, &cause));
+        }
+        Some(url) => format!("no credentials: the token service {}: {cause}", url.origin().ascii_serialization()),
+        // The library hides a URL that has a token.
+        None if text.contains(REQUEST_TEXT) => format!("no credentials: the token service: {cause}"),
+        None => format!("no credentials: {cause}"),
+    };
+    let is_final =
+        |response: Response| matches!(response.status, 400..=407) && !PASSING_CODES.contains(&response.code.as_str());
+    let kind = if response.is_some_and(is_final) { StoreError::Refused } else { StoreError::Unavailable };
+    kind(action.failed(name, &cause))
+}
+
 /// The text of the first cause, such as "Connection refused".
 pub(crate) fn innermost(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), innermost)
 }
 
 fn request_url(text: &str) -> Option<reqwest::Url> {
-    let (_, request) = text.rsplit_once("Error performing ")?;
+    let (_, request) = text.rsplit_once(REQUEST_TEXT)?;
     request.split(' ').nth(1)?.parse().ok()
 }
 

@@ -4,10 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
-use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig, StaticCredentialProvider};
+use object_store::{
+    BackoffConfig, ClientConfigKey, ClientOptions, CredentialProvider, ObjectStore, RetryConfig,
+    StaticCredentialProvider,
+};
 
 use crate::Variables;
 use crate::credentials::{self, AwsContainer, GoogleFederation, Renewing};
@@ -29,11 +34,36 @@ const AZURE_ALIASES: [(&str, AzureConfigKey); 3] = [
 const FILE_VARIABLES: [&str; 4] =
     ["AWS_CA_BUNDLE", "GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
 
+/// The objects of a bucket, and the source of its credentials.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub objects: Arc<dyn ObjectStore>,
+    /// Fills the cache of credentials. `objects` would do that too, but its errors don't tell which service has failed.
+    pub fetch_credentials: Arc<dyn Fn() -> Fetching + Send + Sync>,
+}
+
+type Fetching = BoxFuture<'static, object_store::Result<()>>;
+
+impl Client {
+    fn new<Credential: 'static>(
+        provider: Arc<dyn CredentialProvider<Credential = Credential>>,
+        objects: impl ObjectStore,
+        skip_signature: Option<String>,
+    ) -> Client {
+        let is_anonymous = is_true(skip_signature);
+        let fetch = move || {
+            let provider = provider.clone();
+            async move { if is_anonymous { Ok(()) } else { provider.get_credential().await.map(drop) } }.boxed()
+        };
+        Client { objects: Arc::new(objects), fetch_credentials: Arc::new(fetch) }
+    }
+}
+
 /// Makes a new client when the files that it was made from have changed.
 pub(crate) struct Clients {
     location: BucketLocation,
     variables: Variables,
-    current: Mutex<(Inputs, Arc<dyn ObjectStore>)>,
+    current: Mutex<(Inputs, Client)>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -55,7 +85,7 @@ impl Clients {
         Ok(Clients { location, variables, current })
     }
 
-    pub fn current(&self) -> Arc<dyn ObjectStore> {
+    pub fn current(&self) -> Client {
         self.update(false)
     }
 
@@ -64,7 +94,7 @@ impl Clients {
         self.update(true);
     }
 
-    fn update(&self, needs_checksums: bool) -> Arc<dyn ObjectStore> {
+    fn update(&self, needs_checksums: bool) -> Client {
         let files = read_files(&self.variables);
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let inputs = Inputs { files, sends_checksums: needs_checksums || current.0.sends_checksums };
@@ -99,11 +129,7 @@ fn read_files(variables: &Variables) -> Vec<Option<Vec<u8>>> {
     named.chain(aws_credentials_file(variables)).map(|path| std::fs::read(path).ok()).collect()
 }
 
-fn client(
-    location: &BucketLocation,
-    variables: &Variables,
-    sends_checksums: bool,
-) -> Result<Arc<dyn ObjectStore>, String> {
+fn client(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -> Result<Client, String> {
     match location.service {
         Service::S3 => s3(location, variables, sends_checksums),
         Service::Google => google(location, variables),
@@ -111,7 +137,7 @@ fn client(
     }
 }
 
-fn s3(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -> Result<Arc<dyn ObjectStore>, String> {
+fn s3(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -> Result<Client, String> {
     // Not every maker implements the request that deletes many objects.
     let mut builder = AmazonS3Builder::new().with_client_options(client_options()).with_disable_bulk_delete(true);
     if sends_checksums {
@@ -134,7 +160,9 @@ fn s3(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -
         builder = builder.with_credentials(provider);
     }
     let builder = builder.with_http_connector(http).with_bucket_name(&location.bucket).with_retry(retries());
-    Ok(Arc::new(builder.build().map_err(reason)?))
+    let skip_signature = builder.get_config_value(&AmazonS3ConfigKey::SkipSignature);
+    let objects = builder.build().map_err(reason)?;
+    Ok(Client::new(objects.credentials().clone(), objects, skip_signature))
 }
 
 /// `object_store` knows no region in China, and expects the bucket in an endpoint for virtual-hosted requests.
@@ -206,7 +234,7 @@ fn issuer_client(http: &Http) -> Result<reqwest::Client, String> {
     http.client(&client_options().with_allow_http(true)).map_err(|error| innermost(&error))
 }
 
-fn google(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn ObjectStore>, String> {
+fn google(location: &BucketLocation, variables: &Variables) -> Result<Client, String> {
     let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client_options());
     for (key, value) in settings(variables, "GOOGLE_")? {
         builder = builder.with_config(key, value);
@@ -222,10 +250,12 @@ fn google(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn Ob
         builder = builder.with_credentials(Renewing::new(federation, issuer_client(&http)?));
     }
     let builder = builder.with_http_connector(http).with_bucket_name(&location.bucket).with_retry(retries());
-    Ok(Arc::new(builder.build().map_err(reason)?))
+    let skip_signature = builder.get_config_value(&GoogleConfigKey::SkipSignature);
+    let objects = builder.build().map_err(reason)?;
+    Ok(Client::new(objects.credentials().clone(), objects, skip_signature))
 }
 
-fn azure(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn ObjectStore>, String> {
+fn azure(location: &BucketLocation, variables: &Variables) -> Result<Client, String> {
     let mut builder = MicrosoftAzureBuilder::new().with_client_options(client_options());
     for (name, key) in AZURE_ALIASES {
         if let Some(value) = variable(variables, name)? {
@@ -246,7 +276,10 @@ fn azure(location: &BucketLocation, variables: &Variables) -> Result<Arc<dyn Obj
         builder = builder.with_config(AzureConfigKey::Client(key), "true");
     }
     let builder = builder.with_http_connector(Http::new(None, variables)?);
-    Ok(Arc::new(builder.with_container_name(&location.bucket).with_retry(retries()).build().map_err(reason)?))
+    let builder = builder.with_container_name(&location.bucket).with_retry(retries());
+    let skip_signature = builder.get_config_value(&AzureConfigKey::SkipSignature);
+    let objects = builder.build().map_err(reason)?;
+    Ok(Client::new(objects.credentials().clone(), objects, skip_signature))
 }
 
 fn client_options() -> ClientOptions {

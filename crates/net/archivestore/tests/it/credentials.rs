@@ -1,7 +1,9 @@
 //! Credentials from files and services, and the options that sign or encrypt. Every address is that of a scripted server.
 
 use std::fs;
+use std::net::TcpListener;
 
+use archive::store::StoreError;
 use serde_json::json;
 
 use crate::scripted::{serve, variables};
@@ -72,4 +74,42 @@ fn a_federated_token_is_exchanged_for_one_of_a_service_account() {
         "{asked:?}"
     );
     assert!(server.requests.recv().unwrap().contains("authorization: bearer account"));
+}
+
+#[test]
+fn a_token_service_that_fails_is_named_and_the_bucket_is_not_asked() {
+    let (server, refusing, folder) = (serve(&[(200, "x")]), serve(&[(401, "")]), tempfile::tempdir().unwrap());
+    let token = folder.path().join("token");
+    fs::write(&token, "dummy").unwrap();
+    let failure = |scheme: &str, pairs: &[(&str, &str)]| {
+        let store = archivestore::open_with(&format!("{scheme}://b?endpoint={}", server.endpoint), &variables(pairs));
+        store.unwrap().get("a").unwrap_err()
+    };
+    // The listener is dropped, so its port is closed.
+    let closed = format!("https://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+    let aws = [
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", token.to_str().unwrap()),
+        ("AWS_ROLE_ARN", "r"),
+        ("AWS_ENDPOINT_URL_STS", &closed),
+    ];
+    let start = "cannot read a: no credentials: the token service";
+    let unreachable = failure("s3", &aws);
+    assert!(matches!(&unreachable, StoreError::Unavailable(why) if why.starts_with(start)), "{unreachable}");
+    let azure = [
+        ("AZURE_STORAGE_ACCOUNT", "account"),
+        ("AZURE_CLIENT_ID", "id"),
+        ("AZURE_TENANT_ID", "tenant"),
+        ("AZURE_CLIENT_SECRET", "dummy"),
+        ("AZURE_AUTHORITY_HOST", &refusing.endpoint),
+    ];
+    assert_eq!(failure("az", &azure), StoreError::Refused(format!("{start} {}: 401 Unauthorized", refusing.endpoint)));
+    assert_eq!(server.requests.try_iter().count(), 0);
+}
+
+#[test]
+fn a_public_bucket_needs_no_credentials() {
+    let (server, metadata) = (serve(&[(200, "x")]), serve(&[(404, "")]));
+    let variables = variables(&[("AWS_SKIP_SIGNATURE", "true"), ("AWS_METADATA_ENDPOINT", &metadata.endpoint)]);
+    let store = archivestore::open_with(&format!("s3://b?endpoint={}", server.endpoint), &variables).unwrap();
+    assert_eq!(store.get("a").unwrap(), "x");
 }
