@@ -106,6 +106,7 @@ fn trees_become_keys_and_values_stay_as_typed() {
         (Yaml, "db:\n  hosts: [a, {b: c}]\n  none: {}\n---\nx: |\n  y\n---\n", "db/hosts/0=a|db/hosts/1/b=c|x=y\n"),
         (Yaml, "d: &d {a: 1, m: {x: 1}}\np:\n  <<: *d\n  m: {y: 2}\n", "d/a=1|d/m/x=1|p/a=1|p/m/y=2"),
         (Yaml, "a: &a {k: &v 1}\nb: {<<: [*a, {k: 2, l: *v}]}\n", "a/k=1|b/k=1|b/l=1"),
+        (Yaml, "a: &x 1\nb: &x 2\nc: &y 3\nd: *x\n", "a=1|b=2|c=3|d=2"),
         (Yaml, "# nothing\n", ""),
         (Yaml, "a:\n  b: [\n    \"x\",\n  'y'\n  ]\n  c: {\n\"d\": \"e\nf\"\n}\n", "a/b/0=x|a/b/1=y|a/c/d=e f"),
         (

@@ -141,7 +141,7 @@ impl Policy {
     /// Parses YAML or JSON. Without `rules`, the default ones apply.
     pub fn parse(file: Vec<u8>) -> Result<Policy, String> {
         let text = gotext::decode_text(file)?;
-        let file: Option<File> = yaml_serde::from_str(&text).map_err(|error| error.to_string())?;
+        let file: Option<File> = yamltext::from_str(&text).map_err(|error| error.to_string())?;
         let File { on_failure, max_wait, rules } = file.ok_or("the file is empty")?;
         let wait_max = max_wait.map_or(Ok(WAIT_DEFAULT), |text| {
             let nanos = gotext::parse_duration(text.trim()).map_err(|why| format!("maxWait: {why}"))?;
@@ -280,6 +280,14 @@ rules:
         assert_eq!(policy.level("ann", &request(Kind::Read, &[("/config/a", "")]), Outcome::Ok), Level::None);
         assert_eq!(policy.level("ann", &request(Kind::Auth, &[]), Outcome::Ok), Level::Metadata);
         assert_eq!(policy.level("ann", &request(Kind::Lease, &[]), Outcome::Ok), Level::None);
+    }
+
+    #[test]
+    fn an_anchor_may_be_defined_again() {
+        let rules =
+            ["&u [a]", "&u [b]", "&v [c]", "*u"].map(|users| format!("- {{level: Metadata, users: {users}}}\n"));
+        let policy = parse(&format!("rules:\n{}", rules.concat())).expect("valid");
+        assert_eq!(policy.rules[3].users, ["b"]);
     }
 
     #[test]

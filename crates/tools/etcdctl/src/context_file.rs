@@ -74,8 +74,8 @@ fn fill(flags: &mut Values, name: &str) -> Result<(), String> {
 
 fn parse(text: &str) -> Result<ContextFile, String> {
     // The parser's error would quote a file that is one string, such as a key or a password.
-    match yaml_serde::from_str::<yaml_serde::Value>(text).map_err(|error| error.to_string())?.is_mapping() {
-        true => yaml_serde::from_str(text).map_err(|error| error.to_string()),
+    match yamltext::from_str::<yaml_serde::Value>(text).map_err(|error| error.to_string())?.is_mapping() {
+        true => yamltext::from_str(text).map_err(|error| error.to_string()),
         false => Err("it is not a YAML file with endpoints, cacert, cert and key".to_owned()),
     }
 }

@@ -10,6 +10,7 @@ use crate::ConfigError;
 /// Parses the first document; etcd ignores the others. The error texts are those of etcd's YAML library, as far as the
 /// causes are the same.
 pub fn parse(text: &str) -> Result<Tree, ConfigError> {
+    let text = &*yamltext::with_unique_anchors(text);
     let Some(first) = yaml_serde::Deserializer::from_str(text).next() else { return Ok(Tree::Null) };
     Tree::deserialize(first).map_err(|error| ConfigError::Yaml(error_text(&error, text)))
 }

@@ -201,6 +201,8 @@ fn numbers_and_booleans_have_many_spellings() {
         "max-wals: 7\n<<: {max-wals: 150}",
         "a: &a {max-wals: 150, name: a}\nb: &b {max-wals: 8}\n<<: [*a, *b]\n",
         "a: &a\n  max-wals: 8\n<<: *a\nmax-wals: 150",
+        "a: &a 7\nb: &a 150\nc: &c 8\nmax-wals: *a\n---\n[",
+        "a: &a 7\nb: &a 150\nmax-wals: *a\nc: &a 8",
     ] {
         assert_eq!(config_of(from_file(text)).max_wals, 150, "{text}");
     }
