@@ -27,8 +27,8 @@ can_replace() {
   drop_ins=$(find /etc/systemd/system/etcd.service.d/ /lib/systemd/system/etcd.service.d/ -name '*.conf' ! -name member.conf \
     2> /dev/null || :)
   case $settings in
-    # The packaged unit itself, and its predecessor.
-    4252367857 | 3008972001) true ;;
+    # The packaged unit itself, and its predecessors.
+    1136616736 | 4252367857 | 3008972001) true ;;
     # Quorate 0.1.0 to 0.3.0.
     1050534454) [ -z "$drop_ins" ] ;;
     # Debian's unit doesn't read etcd.conf, and relative paths begin at the root.

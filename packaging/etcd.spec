@@ -41,9 +41,11 @@ systemctl daemon-reload || :
 [ "$1" -gt 0 ] || rm -f /etc/etcd/compat.conf
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 
-# Restart here, because other etcd packages leave the old program running after an upgrade.
+# Restart here, because other etcd packages leave the old program running after an upgrade. A member that waits for its peers must not
+# block the transaction, and a unit that was kept may have no timeout of its own.
 %posttrans
-[ ! -d /run/systemd/system ] || systemctl try-restart etcd.service || :
+[ -d /run/systemd/system ] || exit 0
+timeout 90 systemctl try-restart etcd.service || echo "etcd: the member is not ready; see 'systemctl status etcd'" >&2
 
 %files
 %defattr(-,root,root)
