@@ -210,6 +210,11 @@ impl<'a> Replay<'a> {
         Ok(ids.into_iter().flatten().collect::<mvcc::Result<Vec<_>>>()?.len() > 1)
     }
 
+    /// Lets [`Replay::advance`] go on into the pieces that the same archive had when it was opened again.
+    pub fn follow(&mut self, newer: &'a Archive) {
+        self.archive = newer;
+    }
+
     /// Moves on to `target`, and reports each change of a key on the way.
     pub fn advance(&mut self, target: Target, progress: &mut dyn FnMut(Progress), on_event: OnEvent) -> Result<()> {
         self.advance_within(target, self.archive.last_number(), progress, on_event)
@@ -351,7 +356,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Checks the structure of the whole file.
-    pub(crate) fn check(&mut self) -> Result<()> {
+    pub fn check(&mut self) -> Result<()> {
         self.commit()?;
         match self.state.store_mut().check()?.problems.first() {
             Some(problem) => Err(Error::Diverged(format!("page {} of the database: {}", problem.page, problem.reason))),
