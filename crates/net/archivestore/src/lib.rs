@@ -12,6 +12,7 @@ mod key;
 mod location;
 mod reader;
 mod services;
+mod variables;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ pub use key::KeySource;
 use location::Location;
 pub use location::display_url;
 pub use reader::for_reading;
+pub use variables::{has_credentials, is_file_variable};
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;

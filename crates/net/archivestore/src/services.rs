@@ -31,7 +31,7 @@ const AZURE_ALIASES: [(&str, AzureConfigKey); 3] = [
 ];
 
 /// The variables that name files with credentials or authorities, which are read when a client is made.
-const FILE_VARIABLES: [&str; 4] =
+pub(crate) const FILE_VARIABLES: [&str; 4] =
     ["AWS_CA_BUNDLE", "GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
 
 /// The objects of a bucket, and the source of its credentials.

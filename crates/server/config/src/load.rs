@@ -119,6 +119,36 @@ pub fn load(
     (notices, loaded)
 }
 
+/// What a start with a configuration file of this text would use, or why it would fail.
+pub fn from_text(text: &str) -> Result<Box<Config>, String> {
+    struct DryRun<'a>(&'a str);
+
+    impl Source for DryRun<'_> {
+        fn read(&mut self, _: &str) -> io::Result<String> {
+            Ok(self.0.to_owned())
+        }
+
+        fn open_log(&mut self, _: &LogConfig) -> Result<(), ConfigError> {
+            Ok(())
+        }
+    }
+
+    match load(&["--config-file=etcd.yml".to_owned()], &[], &mut DryRun(text)).1 {
+        Ok(Loaded::Run(config, _)) => Ok(config),
+        Ok(Loaded::Help | Loaded::Version) => unreachable!("only flags ask for these"),
+        Err(Failure::Usage(line) | Failure::Plain(line) | Failure::Panic(line)) => Err(line),
+        Err(Failure::Verify(notices)) => {
+            let values = notices.into_iter().flat_map(|notice| notice.fields).map(|(_, value)| value);
+            Err(values.collect::<Vec<_>>().join("; "))
+        }
+    }
+}
+
+/// The keys in a configuration file of this text that a start would ignore.
+pub fn unknown_keys(text: &str) -> Vec<String> {
+    file::apply(text, &mut Settings::defaults()).unwrap_or_default()
+}
+
 fn read(
     args: &[String],
     variables: &[(String, String)],
