@@ -58,8 +58,8 @@ fn fill(flags: &mut Values, name: &str) -> Result<(), String> {
         )
     };
     let path = fs::canonicalize(&link).map_err(unreadable)?;
-    let file =
-        parse(&fs::read_to_string(&path).map_err(unreadable)?).map_err(|why| format!("{}: {why}", path.display()))?;
+    let text = gotext::decode_text(fs::read(&path).map_err(unreadable)?);
+    let file = text.and_then(|text| parse(&text)).map_err(|why| format!("{}: {why}", path.display()))?;
     let endpoints =
         if flags.is_given(ENDPOINTS) { select(&file.endpoints, flags.get(ENDPOINTS))? } else { file.endpoints };
     if endpoints.is_empty() {
