@@ -13,6 +13,7 @@ pub mod print;
 pub mod signals;
 pub mod terminal;
 pub mod variables;
+pub mod views;
 
 /// The etcd release that both programs report.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

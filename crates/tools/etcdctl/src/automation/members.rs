@@ -6,6 +6,7 @@ use autopilot::{name_of, readiness};
 use cli::exit::Exit;
 use cli::{TypedFlag, print};
 use client::{Client, Code, Error, methods};
+use ctl_common::views;
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{
@@ -14,7 +15,6 @@ use proto::etcdserverpb::{
 use proto::quoratepb::ReadinessRequest;
 use proto::reports::{MemberReadiness, ReadinessResponse};
 
-use super::views;
 use crate::context::Context;
 use crate::doctor::{Metrics, metrics_page};
 

@@ -7,7 +7,6 @@ mod repair;
 mod replace;
 mod settings;
 mod status;
-mod views;
 
 use cli::Command;
 
