@@ -183,7 +183,7 @@ pub fn packages() -> Vec<Suite> {
             ])
             .short(Shared, "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {checked-static}")
             .full(Shared, "XTASK={xtask} tests/packages/run --ours {static} --full"),
-        suite("production", "docs/production.md leads to a secure cluster, whose CAs are replaced under load")
+        suite("production", "docs/production.md leads through a year of deliveries, restores and new CAs")
             .outer(&[
                 "tests/production",
                 "tests/packages/boot",

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use archive::{Archive, Position, Target, Workspace};
 use cli::exit::Exit;
-use cli::{Command, Invocation, PositionalArgs, Values, print};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values, print};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::archive::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
 use ctl_common::offline::{
@@ -20,6 +20,10 @@ use state::Version;
 use super::list::described;
 use super::raise::{BUMP_REVISION, Raise};
 
+pub const TO_REVISION: TypedFlag<i64> = TypedFlag::new("to-revision", "0", "revision to restore (default: the newest)");
+pub const TO_TIME: TypedFlag<String> =
+    TypedFlag::new("to-time", "", "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)");
+
 cli::flags! {
     FLAGS:
     DATA_DIR;
@@ -29,9 +33,8 @@ cli::flags! {
     INITIAL_CLUSTER_TOKEN;
     INITIAL_ADVERTISE_PEER_URLS;
     SNAPSHOT_FILE: String = "snapshot-file", "", "path of a snapshot file to create in place of a data directory";
-    TO_REVISION: i64 = "to-revision", "0", "revision to restore (default: the newest)";
-    TO_TIME: String = "to-time", "",
-        "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)";
+    TO_REVISION;
+    TO_TIME;
     BUMP_REVISION;
     FOR_VERSION: String = "for-version", "", "release of etcd that will restore --snapshot-file: 3.4, 3.5, 3.6 or 3.7";
     MARK_COMPACTED: bool = "mark-compacted", "false",
@@ -112,6 +115,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let cluster_id =
         file.is_none().then(|| restore::check_restore(&options)).transpose().map_err(offline::tool_error)?;
     let archive = ctl_common::archive::open(&invocation.text(0), flags)?;
+    // This only warns, so a store that refuses the question must not stop the restore.
+    if let Ok(Some(successor)) = archive.successor() {
+        let successor = ctl_common::archive::shown(successor.as_bytes());
+        cli::errln!("Warning: the cluster was restored before, and its later writes are in {successor}.");
+    }
     let has_old_id = cluster_id == Some(archive.cluster_id());
     if has_old_id && (has_several || archive.had_other_members().map_err(Exit::error)?) {
         return Err(Exit::bad_args(OLD_ID));

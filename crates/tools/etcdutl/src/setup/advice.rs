@@ -3,21 +3,24 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::directory::{ARCHIVE_ENV, Archive, CAS, Directory};
+use super::credentials;
+use super::directory::{Archive, CAS, Directory};
 use super::member_config::Member;
 use super::rounds::{Obstacle, Problem, Round};
 
 pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) -> String {
+    let weakness = archive.and_then(|archive| archive.credentials.as_ref()?.weakness(&archive.url));
+    let weakness = weakness.map(|why| format!("Check the credentials in operator/{}: {why}.", credentials::FILE));
     let backup = match archive {
         None => "The cluster has no backup, because --archive-to was not given.",
         Some(Archive { is_directory: true, .. }) => {
             "All machines must share the directory above the archive. Give it to the members' user (etcd in the packages),\n\
              which needs the same UID on each machine."
         }
-        Some(Archive { variables: None, .. }) => {
+        Some(Archive { credentials: None, .. }) => {
             "Without --archive-env-file, each machine needs its own access to the bucket."
         }
-        Some(_) => "The members have the bucket's credentials.",
+        Some(_) => weakness.as_deref().unwrap_or("The members have the bucket's credentials."),
     };
     let size = match directory.members.len() {
         1 | 2 => "With fewer than three members, the cluster survives no failure.\n",
@@ -28,11 +31,11 @@ pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) 
     };
     format!(
         "Wrote {root}. Keep it private, and back it up: it has the keys of the CAs{archive_key}.\n{backup}\n{size}\n{start}\n\
-         A few seconds after the last member has started:\n  {etcdctl} doctor\n\n\
+         When the members run:\n  {etcdctl} doctor\n\n\
          The certificates expire on {end}. Before that:\n  etcdutl cluster renew {root}\n",
         root = word(&directory.files.root),
         archive_key = if archive.is_some() { " and of the archive" } else { "" },
-        start = first_start(&directory.members.iter().collect::<Vec<_>>()),
+        start = first_start(directory, &directory.members.iter().collect::<Vec<_>>()),
         etcdctl = etcdctl(context),
         end = end_date(directory),
     )
@@ -46,10 +49,9 @@ pub fn member_added(directory: &Directory, name: &str, context: &str) -> String 
         missing.map(|path| format!("First provide {}, which its settings name.\n", word(path))).collect();
     format!(
         "{missing}{start}\n{name} joins as a spare, which replaces a dead voter. To have more voters instead:\n  {etcdctl} autopilot set-size NUMBER\n\n\
-         The other members need its address, in case they lose their disks. It applies from their next start.\n{others}{reissued}",
-        start = first_start(&new),
+         The other members need its address, in case they lose their disks. The delivery gives it to them too.\n{reissued}",
+        start = first_start(directory, &new),
         etcdctl = etcdctl(context),
-        others = install(directory, |member| member.name != name),
         reissued = reissued(directory),
     )
 }
@@ -76,7 +78,7 @@ pub fn renewed(directory: &Directory, context: &str) -> String {
         "Renewed all certificates until {}. No member needs a restart.\n{}\n{}{}\nThen check:\n  {} doctor\n",
         end_date(directory),
         extended(directory),
-        install(directory, |_| true),
+        install(directory),
         applications(directory, "Give each application its files, and restart those that read them only once"),
         etcdctl(context),
     )
@@ -86,7 +88,7 @@ pub fn renewed(directory: &Directory, context: &str) -> String {
 pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String {
     let unchecked = match skipped {
         [] => String::new(),
-        _ => format!("Not checked: {}. Install the newest files there before the next start.\n", skipped.join(", ")),
+        _ => format!("Not checked: {}. Deliver again when they are back.\n", skipped.join(", ")),
     };
     let (title, for_applications) = match directory.stage().round {
         Round::TrustNew => (
@@ -117,10 +119,10 @@ pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String
         format!(" --skip-members {}", word(skipped.join(",")))
     };
     format!(
-        "{title}\n{unchecked}\n{}{}\nThen go on:\n  etcdutl cluster replace-ca {}{skip_flag}\n",
-        install(directory, |_| true),
+        "{title}\n{unchecked}\n{}{}\nThen go on:\n  {}{skip_flag}\n",
+        install(directory),
         applications(directory, for_applications),
-        word(&directory.files.root),
+        next_round(directory),
     )
 }
 
@@ -150,9 +152,15 @@ pub fn blocked(directory: &Directory, obstacles: &[Obstacle], skipped: &[String]
     if obstacles.iter().any(|obstacle| matches!(obstacle.problem, Problem::UnknownCa(_))) {
         text += "\nIf there is a newer copy of this directory, use that instead of the steps below.\n";
     }
-    let install = install(directory, |member| obstacles.iter().any(|obstacle| obstacle.member == member.name));
+    let renew = match directory.files.has_replaced_certificates() {
+        true => format!(
+            "Some certificates in the directory are outdated, so renew them:\n  {}\n",
+            command("renew", directory)
+        ),
+        false => String::new(),
+    };
     let skipping = skipping(directory.stage().round, obstacles, skipped);
-    format!("{text}\n{install}{}\nThen run this command again.{skipping}", reissued(directory))
+    format!("{text}\n{renew}{}\nThen run this command again.{skipping}", install(directory))
 }
 
 fn skipping(round: Round, obstacles: &[Obstacle], skipped: &[String]) -> String {
@@ -174,30 +182,45 @@ fn skipping(round: Round, obstacles: &[Obstacle], skipped: &[String]) -> String 
     format!(" To go on without members that are down, add --skip-members {}", word(names.join(",")))
 }
 
-fn first_start(members: &[&Member]) -> String {
+fn first_start(directory: &Directory, members: &[&Member]) -> String {
     let plain = |member: &Member| {
-        let variables = if member.path.join(ARCHIVE_ENV).exists() { "set -a && . ./archive.env && " } else { "" };
+        let variables = if member.path.join(credentials::FILE).exists() { "set -a && . ./archive.env && " } else { "" };
         format!("(cd {} && {variables}exec etcd --config-file etcd.yml)", copy_name(member))
     };
-    format!("{}Or, with a plain binary:\n{}", copy_and_install(members), on_machines(members, plain))
-}
-
-fn install(directory: &Directory, is_concerned: impl Fn(&&Member) -> bool) -> String {
-    let members: Vec<&Member> = directory.members.iter().filter(is_concerned).collect();
-    if members.is_empty() { String::new() } else { copy_and_install(&members) }
-}
-
-fn copy_and_install(members: &[&Member]) -> String {
-    let copy = |member: &&Member| {
-        let host = member.host();
-        let target = if host.contains(':') { format!("[{host}]:") } else { format!("{host}:") };
-        format!("  scp -r {} {}\n", word(&member.path), word(target))
-    };
     format!(
-        "Copy each member's directory to its machine:\n{}If you use the packages, run there:\n{}",
-        members.iter().map(copy).collect::<String>(),
-        on_machines(members, |member| format!("sudo sh {}/install.sh", copy_name(member))),
+        "Install Quorate's packages on the machines, and run:\n  {}\n\
+         Or, with a plain binary, copy each directory in {} to its machine, and run there:\n{}",
+        command("deliver", directory),
+        word(directory.files.root.join("members")),
+        on_machines(members, plain)
     )
+}
+
+fn install(directory: &Directory) -> String {
+    format!("Bring the members' files to their machines:\n  {}\n", command("deliver", directory))
+}
+
+pub fn rebuilt(directory: &Directory) -> String {
+    let names: Vec<&str> = directory.members.iter().map(|member| member.name.as_str()).collect();
+    format!(
+        "Wrote {root} for {names}. The keys of the old CAs are lost, so this is round 1 of 3 of their replacement.\n\n{install}\n\
+         Then write the files of each application again. Give them to it, and restart it:\n  {add_user} USER\n\n\
+         Only then go on, because the next round shuts out all other applications:\n  {replace}\n",
+        root = word(&directory.files.root),
+        names = names.join(", "),
+        install = install(directory),
+        add_user = command("add-user", directory),
+        replace = next_round(directory),
+    )
+}
+
+pub fn next_round(directory: &Directory) -> String {
+    format!("{} --round {}", command("replace-ca", directory), directory.stage().next().round.name())
+}
+
+/// A subcommand of `cluster` for this directory.
+pub fn command(name: &str, directory: &Directory) -> String {
+    format!("etcdutl cluster {name} {}", word(&directory.files.root))
 }
 
 fn on_machines(members: &[&Member], command: impl Fn(&Member) -> String) -> String {
@@ -237,10 +260,14 @@ fn copy_name(member: &Member) -> String {
 }
 
 fn end_date(directory: &Directory) -> String {
-    gotext::format_unix_seconds(directory.validity().end().0).chars().take("2006-01-02".len()).collect()
+    date(directory.validity().end().0)
 }
 
-fn etcdctl(context: &str) -> String {
+pub fn date(unix_secs: i64) -> String {
+    gotext::format_unix_seconds(unix_secs).chars().take("2006-01-02".len()).collect()
+}
+
+pub fn etcdctl(context: impl AsRef<Path>) -> String {
     format!("etcdctl --context {}", word(context))
 }
 

@@ -50,8 +50,8 @@ impl Pair {
     }
 
     fn store(&self, files: &Files, certificate: &rcgen::Certificate, key: &KeyPair) -> Result<(), Exit> {
-        files.write(&self.key, &key.serialize_pem(), SECRET)?;
-        files.write(&self.cert, &certificate.pem(), PUBLIC)
+        files.write(&self.key, key.serialize_pem(), SECRET)?;
+        files.write(&self.cert, certificate.pem(), PUBLIC)
     }
 }
 
@@ -93,7 +93,6 @@ impl Validity {
 }
 
 pub struct Ca {
-    pub pem: String,
     roots: Roots,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -125,7 +124,13 @@ impl Ca {
     pub fn load(pair: &Pair, now: UnixTime) -> Result<Ca, Exit> {
         let (certificate, key) = pair.load()?;
         let issuer = Issuer::new(ca_params(certificate.common_name(), now)?, key);
-        Ok(Ca { pem: files::read(&pair.cert)?, roots: Roots::new(vec![certificate]), issuer })
+        Ok(Ca { roots: Roots::new(vec![certificate]), issuer })
+    }
+
+    /// Stands in for CAs whose keys are lost, so what those have issued counts as its own.
+    pub fn load_in_place_of(lost: &Path, pair: &Pair, now: UnixTime) -> Result<Ca, Exit> {
+        let roots = [lost, &pair.cert].map(tls::read_certificates).into_iter().collect::<Result<Vec<_>, _>>()?;
+        Ok(Ca { roots: Roots::new(roots.into_iter().flatten().collect()), ..Ca::load(pair, now)? })
     }
 
     /// All certificates that are issued here are valid for clients.

@@ -1,7 +1,7 @@
 //! A cluster's directory on the operator's machine.
 //!
 //! ```text
-//! operator/       cluster.yml, root's certificate and context, and copies of the secrets
+//! operator/       cluster.yml, restores.yml, root's certificate and context, the bucket's credentials, and copies of the secrets
 //! operator/ca/    the CAs of all generations, with their keys
 //! members/NAME/   all that one machine needs
 //! users/NAME/     all that one application needs
@@ -20,26 +20,25 @@ use serde::{Deserialize, Serialize};
 use tls::UnixTime;
 
 use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity};
+use super::credentials::Credentials;
 use super::files::{self, Files, PUBLIC, SECRET, failed};
 use super::member_config::{self, Member};
 use super::names::{self, Machine, ROOT};
+use super::payload::{CA_ROUNDS, FORMER_TOKENS, Payload};
 use super::rounds::{Generation, Port, Stage};
 use super::trust::{OwnCas, TrustedCa};
 
 pub const CAS: &str = "operator/ca";
-pub const ARCHIVE_ENV: &str = "archive.env";
+pub const ROOT_PASSWORD: &str = "root-password";
+pub const ARCHIVE_KEY: &str = "archive.key";
 const RECORD: &str = "operator/cluster.yml";
-/// Has [`Stage::rounds`]. By it, `install.sh` refuses files from an old copy of the directory.
-const CA_ROUNDS: &str = "ca-rounds";
-const ROOT_PASSWORD: &str = "root-password";
-const ARCHIVE_KEY: &str = "archive.key";
 /// With more, nearly every command would have to extend the CAs.
 const CERTIFICATE_DAYS_MAX: u16 = CA_DAYS / 2;
 
 pub struct Archive {
     pub url: String,
     pub is_directory: bool,
-    pub variables: Option<String>,
+    pub credentials: Option<Credentials>,
 }
 
 /// Which certificates an update issues again.
@@ -67,11 +66,11 @@ pub struct Directory {
     record: Record,
     now: UnixTime,
     notes: RefCell<BTreeSet<String>>,
-    _lock: File,
+    _lock: Option<File>,
 }
 
 impl Directory {
-    /// The directory appears complete or not at all. Its last component is the cluster's name.
+    /// The last component of the path is the cluster's name.
     pub fn create(
         path: &Path,
         machines: &[Machine],
@@ -79,10 +78,20 @@ impl Directory {
         now: UnixTime,
     ) -> Result<Directory, Exit> {
         let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
-        names::check_cluster(&name)?;
+        Directory::create_with(path, &name, now, |draft| draft.fill(machines, archive))
+    }
+
+    /// The directory appears complete or not at all.
+    pub fn create_with(
+        path: &Path,
+        name: &str,
+        now: UnixTime,
+        fill: impl FnOnce(&mut Directory) -> Result<(), Exit>,
+    ) -> Result<Directory, Exit> {
+        names::check_cluster(name)?;
         if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
             return Err(Exit::error(format!(
-                "{} exists, and init overwrites nothing; 'etcdutl cluster' adds members and users, and renews certificates",
+                "{} exists, and nothing is overwritten; 'etcdutl cluster' adds members and users, and renews certificates",
                 path.display()
             )));
         }
@@ -91,9 +100,11 @@ impl Directory {
         files::create_directory(parent).map_err(not_created)?;
         let scratch = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
         let mut scratch = scratch.map_err(not_created)?;
-        let record = Record { name, certificate_days: 365, ca: Stage::FIRST };
-        let mut draft = Directory::empty(scratch.path(), record, now, lock(scratch.path())?);
-        draft.fill(machines, archive)?;
+        let record = Record { name: name.to_owned(), certificate_days: 365, ca: Stage::FIRST };
+        let mut draft = Directory::empty(scratch.path(), record, now, Some(lock(scratch.path())?));
+        fill(&mut draft)?;
+        // Nobody has seen the drafts of the files.
+        fs::remove_dir_all(draft.files.root.join(files::PREVIOUS))?;
         // This fails if somebody has put a file there meanwhile.
         fs::rename(scratch.path(), path).map_err(not_created)?;
         scratch.disable_cleanup(true);
@@ -103,7 +114,15 @@ impl Directory {
     }
 
     pub fn open(path: &Path, now: UnixTime) -> Result<Directory, Exit> {
-        let lock = lock(path)?;
+        Directory::load(path, now, Some(lock(path)?))
+    }
+
+    /// For a command that writes nothing, and so must not keep others waiting.
+    pub fn open_to_read(path: &Path, now: UnixTime) -> Result<Directory, Exit> {
+        Directory::load(path, now, None)
+    }
+
+    fn load(path: &Path, now: UnixTime, lock: Option<File>) -> Result<Directory, Exit> {
         let mut directory = Directory::empty(path, read_record(path)?, now, lock);
         let members = path.join("members");
         for name in files::subdirectories(&members)? {
@@ -135,6 +154,24 @@ impl Directory {
         self.files.root.join("operator")
     }
 
+    pub fn name(&self) -> &str {
+        &self.record.name
+    }
+
+    /// Errs unless all members have the same one.
+    pub fn token(&self) -> Result<String, Exit> {
+        let token = self.members[0].text(member_config::TOKEN);
+        let is_shared = self.members.iter().all(|member| member.text(member_config::TOKEN) == token);
+        token
+            .filter(|_| is_shared)
+            .ok_or_else(|| Exit::error(format!("all members need the same {}", member_config::TOKEN)))
+    }
+
+    /// The number tells clusters of the same name apart.
+    pub fn new_token(&self) -> Result<String, Exit> {
+        Ok(format!("{}-{:08x}", self.record.name, u32::from_le_bytes(files::random()?)))
+    }
+
     pub fn stage(&self) -> Stage {
         self.record.ca
     }
@@ -146,6 +183,54 @@ impl Directory {
 
     pub fn ca(&self, port: Port, generation: Generation) -> Result<Ca, Exit> {
         Ca::load(&self.ca_pair(port, generation), self.now)
+    }
+
+    /// Whether the CA can issue certificates. `rebuild` records one that can't.
+    pub fn has_key(&self, port: Port, generation: Generation) -> bool {
+        !self.ca_pair(port, generation).key.with_extension("lost").exists()
+    }
+
+    /// A certificate of a CA without a key. It shows whether a member still trusts that CA.
+    pub fn witness(&self, port: Port, generation: Generation) -> Pair {
+        Pair::new(&self.files.root.join(CAS), &format!("{}-{generation}-witness", port.name()))
+    }
+
+    /// Records CAs of which only the certificates are left, and a certificate that may be one of theirs.
+    pub fn adopt_keyless_ca(&self, port: Port, generation: Generation, cas: &str, issued: &Pair) -> Result<(), Exit> {
+        let (pair, witness) = (self.ca_pair(port, generation), self.witness(port, generation));
+        self.files.write(&pair.cert, cas, PUBLIC)?;
+        self.files.write(
+            &pair.key.with_extension("lost"),
+            "The key of this CA was lost with the former directory.\n",
+            PUBLIC,
+        )?;
+        let mut own = OwnCas::default();
+        own.insert(self.ca_name(port, generation), &pair.cert);
+        if !own.is_foreign(&issued.cert) && issued.load().is_ok() {
+            self.files.write(&witness.cert, files::read(&issued.cert)?, PUBLIC)?;
+            self.files.write(&witness.key, files::read(&issued.key)?, SECRET)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the file has a certificate of another issuer.
+    pub fn is_foreign(&self, certificate: &Path) -> bool {
+        self.own_cas().is_foreign(certificate)
+    }
+
+    /// Makes the members those of the cluster with this token. Machines with the former one will set their data aside.
+    pub fn change_cluster(&mut self, former_token: &str, token: &str, archive_url: Option<&str>) -> Result<(), Exit> {
+        for member in &mut self.members {
+            let path = member.path.join(FORMER_TOKENS);
+            let tokens = if path.try_exists()? { files::read(&path)? } else { String::new() };
+            let others = tokens.lines().filter(|other| ![former_token, token].contains(other));
+            let tokens: String = others.chain([former_token]).map(|token| format!("{token}\n")).collect();
+            self.files.write(&path, tokens, PUBLIC)?;
+            member.config = member_config::for_successor(&member.config, token, archive_url)?;
+            self.files.write(&member.path.join(member_config::FILE), &member.config, PUBLIC)?;
+        }
+        self.update_endpoints()?;
+        self.store_payloads()
     }
 
     /// The new member gets the settings and secrets of the first one, with all that the operator has changed in them.
@@ -211,13 +296,14 @@ impl Directory {
         let (client_ca, client_bundle) = self.issuer_and_bundle(Port::Client)?;
         let (peer_ca, peer_bundle) = self.issuer_and_bundle(Port::Peer)?;
         let own = self.own_cas();
-        let endpoints: Vec<String> =
-            self.members.iter().map(|member| member.urls(Port::Client)[0].to_string()).collect();
         for member in &self.members {
-            for (port, stem, ca, bundle) in
-                [(Port::Client, "server", &client_ca, &client_bundle), (Port::Peer, "peer", &peer_ca, &peer_bundle)]
+            for (port, ca, bundle) in [(Port::Client, &client_ca, &client_bundle), (Port::Peer, &peer_ca, &peer_bundle)]
             {
-                let pair = Pair::new(&member.path, stem);
+                let pair = Pair::new(&member.path, port.stem());
+                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle, &own)?;
+                if self.keeps_foreign(&pair, &own, reissue) {
+                    continue;
+                }
                 // Clients may use a name that somebody has added to the certificate.
                 let mut hosts: BTreeSet<String> = member.urls(port).iter().map(|url| url.host().to_owned()).collect();
                 for host in pair.hosts().into_iter().filter(|host| hosts.insert(host.clone())) {
@@ -226,7 +312,6 @@ impl Directory {
                         pair.cert.display()
                     ));
                 }
-                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle, &own)?;
                 self.certify(
                     ca,
                     &pair,
@@ -234,7 +319,24 @@ impl Directory {
                     reissue,
                 )?;
             }
-            self.files.write(&member.path.join(CA_ROUNDS), &format!("{}\n", self.stage().rounds()), PUBLIC)?;
+            self.files.write(&member.path.join(CA_ROUNDS), format!("{}\n", self.stage().rounds()), PUBLIC)?;
+        }
+        for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
+            self.trust(&path.join("ca.pem"), &client_bundle, &own)?;
+            let pair = Pair::new(path, "client");
+            if !self.keeps_foreign(&pair, &own, reissue) {
+                self.certify(&client_ca, &pair, &Subject::User(user), reissue)?;
+            }
+        }
+        self.update_endpoints()?;
+        self.store_payloads()
+    }
+
+    /// Brings the lists of endpoints in line with the members, some of which the operator may have deleted.
+    pub fn update_endpoints(&self) -> Result<(), Exit> {
+        let endpoints: Vec<String> =
+            self.members.iter().map(|member| member.urls(Port::Client)[0].to_string()).collect();
+        for member in &self.members {
             self.write_with(
                 &member.path.join(member_config::FILE),
                 &member.config,
@@ -242,15 +344,29 @@ impl Directory {
                 endpoints.join(",").into(),
             )?;
         }
-        for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.trust(&path.join("ca.pem"), &client_bundle, &own)?;
-            self.certify(&client_ca, &Pair::new(path, "client"), &Subject::User(user), reissue)?;
+        for path in [&self.operator()].into_iter().chain(self.users.iter().map(|(_, path)| path)) {
             let context = path.join(contexts::FILE);
             let text =
                 if context.try_exists()? { files::read(&context)? } else { include_str!("context.yml").to_owned() };
             self.write_with(&context, &text, "endpoints", endpoints.clone().into())?;
         }
         Ok(())
+    }
+
+    fn store_payloads(&self) -> Result<(), Exit> {
+        self.members.iter().try_for_each(|member| Payload::of(self, member)?.store(self, member))
+    }
+
+    /// A certificate of another issuer is the operator's business, even if it has expired.
+    fn keeps_foreign(&self, pair: &Pair, own: &OwnCas, reissue: Reissue) -> bool {
+        let is_foreign = own.is_foreign(&pair.cert);
+        if is_foreign && reissue == Reissue::All {
+            self.note(format!(
+                "{} is from another issuer, so renew it there; delete it to get one of this cluster",
+                pair.cert.display()
+            ));
+        }
+        is_foreign
     }
 
     /// Gives root's context the cluster's name, unless that is taken. Returns what `--context` needs to find it.
@@ -268,7 +384,7 @@ impl Directory {
         }
     }
 
-    fn empty(path: &Path, record: Record, now: UnixTime, lock: File) -> Directory {
+    fn empty(path: &Path, record: Record, now: UnixTime, lock: Option<File>) -> Directory {
         Directory {
             files: Files::new(path),
             members: Vec::new(),
@@ -286,13 +402,12 @@ impl Directory {
         let password = format!("{:032x}\n", u128::from_le_bytes(files::random()?));
         self.files.write(&operator.join(ROOT_PASSWORD), &password, SECRET)?;
         if let Some(archive) = archive {
-            self.files.write(&operator.join(ARCHIVE_KEY), &::archive::Key::new(files::random()?).to_text(), SECRET)?;
-            if let Some(variables) = &archive.variables {
-                self.files.write(&operator.join(ARCHIVE_ENV), variables, SECRET)?;
+            self.files.write(&operator.join(ARCHIVE_KEY), ::archive::Key::new(files::random()?).to_text(), SECRET)?;
+            if let Some(credentials) = &archive.credentials {
+                credentials.import(&self.files, &operator, |path| path.is_relative() || path.is_file())?;
             }
         }
-        // The number tells clusters of the same name apart.
-        let token = format!("{}-{:08x}", self.record.name, u32::from_le_bytes(files::random()?));
+        let token = self.new_token()?;
         let model = member_config::shared(
             &self.record.name,
             &token,
@@ -302,20 +417,19 @@ impl Directory {
         self.members =
             machines.iter().map(|machine| self.write_member(machine, &model, &operator)).collect::<Result<_, _>>()?;
         self.members.sort_by(|one, other| one.path.cmp(&other.path));
-        self.update(Reissue::Invalid)?;
-        // Nobody has seen the drafts of the configuration files.
-        Ok(fs::remove_dir_all(self.files.root.join(files::PREVIOUS))?)
+        self.update(Reissue::Invalid)
     }
 
     fn write_member(&self, machine: &Machine, model: &str, secrets: &Path) -> Result<Member, Exit> {
         let config = member_config::for_machine(model, machine)?;
         let path = self.member_path(machine);
-        for name in [ROOT_PASSWORD, ARCHIVE_KEY, ARCHIVE_ENV, "client-ca.pem", "peer-ca.pem"] {
+        // Credentials that the operator has put only among a member's files are not copied by an update.
+        let own_credentials = Credentials::read(self)?.is_none().then_some(super::credentials::FILE);
+        for name in [ROOT_PASSWORD, ARCHIVE_KEY, "client-ca.pem", "peer-ca.pem"].into_iter().chain(own_credentials) {
             if secrets.join(name).try_exists()? {
-                self.files.write(&path.join(name), &files::read(&secrets.join(name))?, SECRET)?;
+                self.files.write(&path.join(name), files::read(&secrets.join(name))?, SECRET)?;
             }
         }
-        self.files.write(&path.join("install.sh"), include_str!("install.sh"), 0o755)?;
         self.files.write(&path.join(member_config::FILE), &config, PUBLIC)?;
         Member::read(&path)
     }
@@ -324,7 +438,9 @@ impl Directory {
     fn write_with(&self, path: &Path, text: &str, key: &str, value: serde_json::Value) -> Result<(), Exit> {
         let in_file =
             |exit: Exit| Exit { message: exit.message.map(|why| format!("{}: {why}", path.display())), ..exit };
-        self.files.write(path, &member_config::set(text, key, value).map_err(in_file)?, PUBLIC)
+        let changed = member_config::set(text, key, value).map_err(in_file)?;
+        // An unchanged file keeps the encoding that its editor has given it.
+        if changed == text && path.exists() { Ok(()) } else { self.files.write(path, changed, PUBLIC) }
     }
 
     fn own_cas(&self) -> OwnCas {
@@ -348,7 +464,7 @@ impl Directory {
     }
 
     /// Prints each note once, although a command may update the files twice.
-    fn note(&self, text: String) {
+    pub fn note(&self, text: String) {
         if self.notes.borrow_mut().insert(text.clone()) {
             cli::errln!("note: {text}");
         }
@@ -361,12 +477,17 @@ impl Directory {
     /// The CA that issues a port's certificates, and the PEM text of those that it trusts.
     fn issuer_and_bundle(&self, port: Port) -> Result<(Ca, String), Exit> {
         let stage = self.stage();
-        for generation in stage.involved() {
+        for generation in stage.involved().filter(|generation| self.has_key(port, *generation)) {
             Ca::extend(&self.files, &self.ca_pair(port, generation), &self.ca_name(port, generation), self.validity())?;
         }
         let bundle: Result<String, Exit> =
-            stage.trusted().map(|generation| Ok(self.ca(port, generation)?.pem)).collect();
-        Ok((self.ca(port, stage.issuer())?, bundle?))
+            stage.trusted().map(|generation| files::read(&self.ca_pair(port, generation).cert)).collect();
+        let issuer = stage.issuer();
+        let ca = match self.has_key(port, issuer) {
+            true => self.ca(port, issuer)?,
+            false => Ca::load_in_place_of(&self.ca_pair(port, issuer).cert, &self.ca_pair(port, issuer + 1), self.now)?,
+        };
+        Ok((ca, bundle?))
     }
 
     /// A renewal keeps the key, so that nobody can read a certificate with the wrong one. A new CA brings new keys.
@@ -389,7 +510,7 @@ impl Directory {
         self.files.root.join("members").join(&machine.name)
     }
 
-    fn ca_pair(&self, port: Port, generation: Generation) -> Pair {
+    pub fn ca_pair(&self, port: Port, generation: Generation) -> Pair {
         Pair::new(&self.files.root.join(CAS), &format!("{}-{generation}", port.name()))
     }
 }
@@ -403,7 +524,7 @@ fn read_record(directory: &Path) -> Result<Record, Exit> {
         )));
     }
     let invalid = |why: String| Exit::error(format!("{}: {why}", file.display()));
-    let record: Record = yaml_serde::from_str(&files::read(&file)?).map_err(|error| invalid(error.to_string()))?;
+    let record: Record = yamltext::from_str(&files::read(&file)?).map_err(|error| invalid(error.to_string()))?;
     if !(1..=CERTIFICATE_DAYS_MAX).contains(&record.certificate_days) {
         return Err(invalid(format!("certificate-days must be from 1 to {CERTIFICATE_DAYS_MAX}")));
     }

@@ -1,5 +1,5 @@
 # Start etcd in this directory, because the paths are relative. `man etcd` lists all keys.
-# Change the operator's copy of this file, deliver it, and restart the member.
+# Change the operator's copy of this file, and run `etcdutl cluster deliver`.
 name:
 data-dir:
 

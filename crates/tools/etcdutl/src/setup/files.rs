@@ -15,23 +15,43 @@ pub const PUBLIC: u32 = 0o644;
 
 pub struct Files {
     pub root: PathBuf,
-    replaced: RefCell<Vec<PathBuf>>,
+    changes: RefCell<Vec<Change>>,
+}
+
+enum Change {
+    /// A file, or a directory before any file in it.
+    Created(PathBuf),
+    Replaced {
+        path: PathBuf,
+        old: Vec<u8>,
+        mode: u32,
+    },
 }
 
 impl Files {
     pub fn new(root: &Path) -> Files {
-        Files { root: root.to_owned(), replaced: RefCell::default() }
+        Files { root: root.to_owned(), changes: RefCell::default() }
     }
 
-    /// Does nothing if the file has this text already. The path must begin with the root.
-    pub fn write(&self, path: &Path, text: &str, mode: u32) -> Result<(), Exit> {
+    /// Does nothing if the file has this content already. The path must begin with the root.
+    pub fn write(&self, path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Result<(), Exit> {
         match fs::read(path) {
-            Ok(old) if old == text.as_bytes() => return Ok(()),
-            Ok(old) => self.keep(path, &old)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Ok(old) if old == content.as_ref() => return Ok(()),
+            Ok(old) => self.keep(path, old)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.note_creation(path),
             Err(error) => return Err(failed("read", path, &error)),
         }
-        write_atomically(path, text.as_bytes(), mode).map_err(|error| failed("write", path, &error))
+        write_atomically(path, content.as_ref(), mode).map_err(|error| failed("write", path, &error))
+    }
+
+    /// Takes back all writes. If that fails, the replaced files are still among the previous ones.
+    pub fn undo(&self) -> io::Result<()> {
+        self.changes.take().into_iter().rev().try_for_each(|change| match change {
+            Change::Created(path) if path.is_dir() => fs::remove_dir(path),
+            Change::Created(path) if path.exists() => fs::remove_file(path),
+            Change::Created(_) => Ok(()),
+            Change::Replaced { path, old, mode } => write_atomically(&path, &old, mode),
+        })
     }
 
     /// Whether this command has replaced a certificate, a key or a list of CAs.
@@ -41,20 +61,31 @@ impl Files {
 
     pub fn has_replaced_certificates_in(&self, directory: &Path) -> bool {
         let is_pem = |path: &Path| path.extension().is_some_and(|extension| extension == "pem");
-        self.replaced.borrow().iter().any(|path| path.starts_with(directory) && is_pem(path))
+        let is_it = |change: &Change| matches!(change, Change::Replaced { path, .. } if path.starts_with(directory) && is_pem(path));
+        self.changes.borrow().iter().any(is_it)
     }
 
-    fn keep(&self, path: &Path, old: &[u8]) -> Result<(), Exit> {
+    fn note_creation(&self, path: &Path) {
+        let missing: Vec<&Path> = path.ancestors().take_while(|part| *part != self.root && !part.exists()).collect();
+        self.changes.borrow_mut().extend(missing.into_iter().rev().map(|part| Change::Created(part.to_owned())));
+    }
+
+    fn keep(&self, path: &Path, old: Vec<u8>) -> Result<(), Exit> {
         let base = self.root.join(PREVIOUS).join(path.strip_prefix(&self.root)?);
         let mut copies = (1..=u64::MAX).map(|number| base.with_added_extension(number.to_string()));
         let copy = copies.find(|copy| !copy.exists()).expect("some number is free");
-        self.replaced.borrow_mut().push(path.to_owned());
-        write_atomically(&copy, old, SECRET).map_err(|error| failed("write", &copy, &error))
+        self.note_creation(&copy);
+        write_atomically(&copy, &old, SECRET).map_err(|error| failed("write", &copy, &error))?;
+        let mode = fs::metadata(path)?.permissions().mode();
+        self.changes.borrow_mut().push(Change::Replaced { path: path.to_owned(), old, mode });
+        Ok(())
     }
 }
 
+/// Reads a text as the server reads its own, however an editor has saved it.
 pub fn read(path: &Path) -> Result<String, Exit> {
-    fs::read_to_string(path).map_err(|error| failed("read", path, &error))
+    let bytes = fs::read(path).map_err(|error| failed("read", path, &error))?;
+    gotext::decode_text(bytes).map_err(|why| Exit::error(format!("{}: {why}", path.display())))
 }
 
 /// The sorted names of a directory's subdirectories. A missing directory has none.

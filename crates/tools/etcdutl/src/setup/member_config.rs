@@ -1,18 +1,22 @@
 //! A member's configuration file. People change it, so it is the only record of the member, and is edited line by line.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use cli::exit::Exit;
 use gotext::Url;
 use netio::join_host_port;
-use yaml_serde::{Mapping, Value};
+use serde_json::Value;
 
 use super::files;
 use super::names::Machine;
 use super::rounds::Port;
 
 pub const FILE: &str = "etcd.yml";
+pub const TOKEN: &str = "initial-cluster-token";
+/// Where `install.sh` puts the files, and where the member runs.
+const INSTALLED: &str = "/etc/etcd/member";
 const CLIENT_URLS: &str = "advertise-client-urls";
 const PEER_URLS: &str = "initial-advertise-peer-urls";
 
@@ -29,7 +33,7 @@ impl Member {
         let file = directory.join(FILE);
         let config = files::read(&file)?;
         let invalid = |why: String| Exit::error(format!("{}: {why}", file.display()));
-        let settings: Mapping = yaml_serde::from_str(&config).map_err(|error| invalid(error.to_string()))?;
+        let settings = keys(&config).map_err(|error| invalid(error.to_string()))?;
         let text = |key: &str| {
             settings.get(key).and_then(Value::as_str).ok_or_else(|| invalid(format!("{key} must be a string")))
         };
@@ -57,6 +61,33 @@ impl Member {
     pub fn host(&self) -> &str {
         self.client_urls[0].host()
     }
+
+    /// A top-level setting whose value is a text.
+    pub fn text(&self, key: &str) -> Option<String> {
+        Some(keys(&self.config).ok()?.get(key)?.as_str()?.to_owned())
+    }
+
+    /// The data directory on its machine, as `install.sh` completes it.
+    pub fn data_dir(&self) -> String {
+        match self.text("data-dir").unwrap_or_default() {
+            path if path.is_empty() => format!("{INSTALLED}/{}.etcd", self.name),
+            path if path.starts_with('/') => path,
+            path => format!("/var/lib/etcd/{path}"),
+        }
+    }
+
+    /// The file here that becomes the one with this path in the settings. Paths outside the member's files stay as they are.
+    pub fn local_path(&self, path: &Path) -> PathBuf {
+        self.path.join(path.strip_prefix(INSTALLED).unwrap_or(path))
+    }
+
+    /// The settings as the server reads them. Errs if it would refuse them.
+    pub fn settings(&self) -> Result<Box<config::Config>, Exit> {
+        let invalid = |why: String| Exit::error(format!("{}: {why}", self.path.join(FILE).display()));
+        let settings = config::from_text(&self.config).map_err(invalid)?;
+        config::check_start(&settings).map_err(|error| invalid(error.to_string()))?;
+        Ok(settings)
+    }
 }
 
 /// The settings that all members of a new cluster share.
@@ -64,9 +95,9 @@ pub fn shared(cluster: &str, token: &str, size: usize, archive_url: Option<&str>
     // It is not the packages' data directory, in which Debian has already started a cluster.
     let mut config = set(include_str!("etcd.yml"), "data-dir", format!("{cluster}.etcd"))?;
     config = set(&config, "cluster-size", size)?;
-    config = set(&config, "initial-cluster-token", token)?;
+    config = set(&config, TOKEN, token)?;
     let Some(url) = archive_url else { return Ok(config) };
-    config += "\n# The continuous backup. A restored cluster needs a new location.\narchive-to:\narchive-key-file: archive.key\n";
+    config += "\n# The continuous backup. `etcdutl cluster restore` gives the restored cluster a new location.\narchive-to:\narchive-key-file: archive.key\n";
     set(&config, "archive-to", url)
 }
 
@@ -86,12 +117,17 @@ pub fn for_machine(model: &str, machine: &Machine) -> Result<String, Exit> {
     settings.into_iter().try_fold(model.to_owned(), |config, (key, value)| set(&config, key, value))
 }
 
+/// The configuration for a restored cluster.
+pub fn for_successor(config: &str, token: &str, archive_url: Option<&str>) -> Result<String, Exit> {
+    let config = set(config, TOKEN, token)?;
+    archive_url.map_or(Ok(config.clone()), |url| set(&config, "archive-to", url))
+}
+
 /// Changes a top-level value of a YAML text, and keeps all other lines. A key that somebody has removed stays away.
-pub fn set(text: &str, key: &str, value: impl Into<serde_json::Value>) -> Result<String, Exit> {
+pub fn set(text: &str, key: &str, value: impl Into<Value>) -> Result<String, Exit> {
+    let (mut wanted, new) = (keys(text)?, value.into());
     // JSON is YAML, and its quotes keep a name such as `no` a string.
-    let value = value.into().to_string();
-    let mut wanted: Mapping = yaml_serde::from_str(text)?;
-    let new: Value = yaml_serde::from_str(&value)?;
+    let value = new.to_string();
     match wanted.get_mut(key) {
         Some(old) if *old != new => *old = new,
         _ => return Ok(text.to_owned()),
@@ -99,37 +135,13 @@ pub fn set(text: &str, key: &str, value: impl Into<serde_json::Value>) -> Result
     let start = format!("{key}:");
     let edit = |line: &str| if line.starts_with(&start) { format!("{start} {value}\n") } else { format!("{line}\n") };
     let edited: String = text.lines().map(edit).collect();
-    if yaml_serde::from_str::<Mapping>(&edited).is_ok_and(|found| found == wanted) {
+    if keys(&edited).is_ok_and(|found| found == wanted) {
         return Ok(edited);
     }
     Err(Exit::error(format!("cannot change {key}; write it with its value on one line")))
 }
 
-/// A file of variables in a form that systemd and a shell read alike.
-pub fn environment(text: &str) -> Result<String, Exit> {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    let mut result = String::new();
-    for (line, number) in
-        text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'))
-    {
-        let setting = line.strip_prefix("export ").unwrap_or(line).split_once('=');
-        let setting = setting.and_then(|(name, value)| Some((name, literal(value)?))).filter(|(name, _)| is_name(name));
-        // The line itself may be a secret.
-        let invalid =
-            || Exit::bad_args(format!("line {number} of --archive-env-file must be NAME=VALUE or NAME='VALUE'"));
-        let (name, value) = setting.ok_or_else(invalid)?;
-        result += &format!("{name}='{value}'\n");
-    }
-    Ok(result)
-}
-
-/// A value without its quotes. `None` if a shell would expand or split it.
-fn literal(value: &str) -> Option<&str> {
-    let between = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-    let (inner, special) = match (between('\''), between('"')) {
-        (Some(inner), _) => (inner, "'"),
-        (_, Some(inner)) => (inner, "'\"$`\\"),
-        _ => (value, "'\"$`\\ \t"),
-    };
-    (!inner.contains(|c| special.contains(c))).then_some(inner)
+/// The top-level keys of a YAML text. As in the server, the last of two equal keys counts.
+pub fn keys(text: &str) -> Result<BTreeMap<String, Value>, yaml_serde::Error> {
+    yamltext::from_str(text)
 }

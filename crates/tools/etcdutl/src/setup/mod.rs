@@ -1,16 +1,27 @@
 //! `init` and `cluster`: the configuration, certificates and secrets of a cluster (docs/production.md).
 //!
 //! A command records what the operator wants with one atomic write. [`Directory::update`] then brings all other files in
-//! line with that. So the next command completes an interrupted one. Only `replace-ca` uses the network.
+//! line with that. So the next command completes an interrupted one. A command that fails takes back
+//! what it has written. `deliver`, `restore`, `drill`, `status` and `rebuild` have modules of their own, and log in on the machines.
 
 mod advice;
+mod backup;
 mod certificates;
+mod credentials;
+mod deliver;
 mod directory;
 mod files;
+mod live;
+mod machines;
 mod member_config;
 mod names;
+mod payload;
+mod preflight;
 mod probe;
+mod rebuild;
+mod restore;
 mod rounds;
+mod status;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -19,9 +30,10 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
 use tls::UnixTime;
 
+use credentials::Credentials;
 use directory::{Archive, Directory, Reissue};
 use names::Machine;
-use rounds::Round;
+use rounds::{Port, Round};
 
 cli::flags! {
     INIT_FLAGS:
@@ -45,12 +57,18 @@ pub const INIT: Command = Command {
 cli::flags! {
     REPLACE_FLAGS:
     SKIP_MEMBERS: Vec<String> = "skip-members", "", "go on although these members are down";
+    ROUND: String = "round", "", "1, 2, 3 or check: go on only to this step, so that a repeated command does no harm";
 }
 
 pub const CLUSTER: Command = Command {
     name: "cluster",
-    short: "Maintains the directory that init has written",
+    short: "Sets up, maintains and restores the cluster that init has described",
     subcommands: &[
+        deliver::COMMAND,
+        status::COMMAND,
+        restore::COMMAND,
+        restore::drill::COMMAND,
+        rebuild::COMMAND,
         Command {
             name: "add-member",
             args_usage: "<directory> <[name=]host>",
@@ -82,7 +100,7 @@ pub const CLUSTER: Command = Command {
             name: "replace-ca",
             args_usage: "<directory>",
             short: "Checks the members, and writes the next of three rounds that replace both CAs",
-            example: "  @NAME@ cluster replace-ca prod\n  @NAME@ cluster replace-ca prod --skip-members m3",
+            example: "  @NAME@ cluster replace-ca prod --round 1\n  @NAME@ cluster replace-ca prod --round 2 --skip-members m3",
             flags: REPLACE_FLAGS,
             args: PositionalArgs::Exactly(1),
             run: Some(replace_ca),
@@ -120,45 +138,84 @@ fn archive(invocation: &Invocation) -> Result<Option<Archive>, Exit> {
             "--archive-to needs a bucket, or the absolute path of a directory that all machines share",
         ));
     }
-    let read = || member_config::environment(&files::read(flags.get(ARCHIVE_ENV_FILE).as_ref())?);
-    Ok(Some(Archive { url, is_directory: path.is_some(), variables: has_variables.then(read).transpose()? }))
+    let credentials =
+        has_variables.then(|| Credentials::from_file(flags.get(ARCHIVE_ENV_FILE).as_ref())).transpose()?;
+    Ok(Some(Archive { url, is_directory: path.is_some(), credentials }))
+}
+
+/// For commands that print only for people.
+fn refuse_formats(invocation: &Invocation) -> Result<(), Exit> {
+    match ctl_common::archive::prints_json(invocation)? {
+        true => Err(Exit::bad_feature("json not supported as output format")),
+        false => Ok(()),
+    }
+}
+
+/// Changes the directory, and prints the text that results. A failure leaves the directory as it was.
+fn change(invocation: &Invocation, work: impl FnOnce(&mut Directory) -> Result<String, Exit>) -> Result<(), Exit> {
+    let mut directory = Directory::open(&invocation.file(0), UnixTime::now())?;
+    match work(&mut directory) {
+        Ok(text) => print(&text),
+        Err(exit) => {
+            if let Err(error) = directory.files.undo() {
+                cli::errln!("warning: some files stay changed, and {} has the old ones: {error}", files::PREVIOUS);
+            }
+            Err(exit)
+        }
+    }
 }
 
 fn add_member(invocation: &Invocation) -> Result<(), Exit> {
     let machine = Machine::parse(&invocation.text(1))?;
-    let mut directory = Directory::open(&invocation.file(0), UnixTime::now())?;
-    directory.add_member(&machine)?;
-    directory.update(Reissue::Invalid)?;
-    print(&advice::member_added(&directory, &machine.name, &directory.register_context()))
+    change(invocation, |directory| {
+        directory.add_member(&machine)?;
+        directory.update(Reissue::Invalid)?;
+        Ok(advice::member_added(directory, &machine.name, &directory.register_context()))
+    })
 }
 
 fn add_user(invocation: &Invocation) -> Result<(), Exit> {
     let user = invocation.name(1)?;
-    let mut directory = Directory::open(&invocation.file(0), UnixTime::now())?;
-    let path = directory.add_user(&user)?;
-    directory.update(Reissue::Invalid)?;
-    print(&advice::user_added(&directory, &user, &path, &directory.register_context()))
+    change(invocation, |directory| {
+        let path = directory.add_user(&user)?;
+        directory.update(Reissue::Invalid)?;
+        Ok(advice::user_added(directory, &user, &path, &directory.register_context()))
+    })
 }
 
 fn renew(invocation: &Invocation) -> Result<(), Exit> {
-    let directory = Directory::open(&invocation.file(0), UnixTime::now())?;
-    directory.update(Reissue::All)?;
-    print(&advice::renewed(&directory, &directory.register_context()))
+    change(invocation, |directory| {
+        if !directory.has_key(Port::Peer, directory.stage().issuer()) {
+            let command = advice::next_round(directory);
+            return Err(Exit::error(format!(
+                "the keys of the CAs are lost. The next round renews all certificates:\n  {command}"
+            )));
+        }
+        directory.update(Reissue::All)?;
+        Ok(advice::renewed(directory, &directory.register_context()))
+    })
 }
 
 fn replace_ca(invocation: &Invocation) -> Result<(), Exit> {
-    let mut directory = Directory::open(&invocation.file(0), UnixTime::now())?;
     let skipped = invocation.flags.get(SKIP_MEMBERS);
-    directory.update(Reissue::Invalid)?;
-    let stage = directory.stage();
-    // Nobody can have the files of a round that was completed just now, whichever members are skipped.
-    let repeats_round = stage.round != Round::None && directory.files.has_replaced_certificates();
-    if !repeats_round {
-        let survey = probe::survey(&directory)?;
-        let next = stage.decide(&survey, skipped);
-        let next = next.map_err(|obstacles| Exit::error(advice::blocked(&directory, &obstacles, skipped)))?;
-        directory.enter(next)?;
+    let unknown = || Exit::bad_args("--round must be 1, 2, 3 or check");
+    let wanted =
+        invocation.flags.is_given(ROUND).then(|| Round::named(invocation.flags.get(ROUND)).ok_or_else(unknown));
+    let wanted = wanted.transpose()?;
+    change(invocation, |directory| {
         directory.update(Reissue::Invalid)?;
-    }
-    print(&advice::round(&directory, skipped, &directory.register_context()))
+        let stage = directory.stage();
+        // Nobody can have the files of a round that was completed just now, whichever members are skipped.
+        let repeats_round = stage.round != Round::None && directory.files.has_replaced_certificates();
+        if wanted.is_some_and(|round| round != stage.round && round != stage.next().round) {
+            return Err(Exit::error(format!("the next step is --round {}", stage.next().round.name())));
+        }
+        if !repeats_round && wanted != Some(stage.round) {
+            let next = stage.decide(&probe::survey(directory)?, skipped);
+            let next = next.map_err(|obstacles| Exit::error(advice::blocked(directory, &obstacles, skipped)))?;
+            directory.enter(next)?;
+            directory.update(Reissue::Invalid)?;
+        }
+        Ok(advice::round(directory, skipped, &directory.register_context()))
+    })
 }

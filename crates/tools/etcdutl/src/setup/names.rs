@@ -30,9 +30,7 @@ impl Machine {
             ))
         })?;
         let name = name.map_or_else(|| host.trim_start_matches(':').replace(':', "-"), str::to_owned);
-        if !is_plain(&name) {
-            return Err(Exit::bad_args(format!("the member's name {name:?} {PLAIN}")));
-        }
+        member_directory(&name)?;
         Ok(Machine { name, host })
     }
 }
@@ -50,6 +48,10 @@ pub fn machines(words: &[String]) -> Result<Vec<Machine>, Exit> {
         machines.push(machine);
     }
     Ok(machines)
+}
+
+pub fn member_directory(name: &str) -> Result<&str, Exit> {
+    if is_plain(name) { Ok(name) } else { Err(Exit::bad_args(format!("the member's name {name:?} {PLAIN}"))) }
 }
 
 pub fn check_cluster(name: &str) -> Result<(), Exit> {

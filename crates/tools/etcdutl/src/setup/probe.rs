@@ -6,13 +6,14 @@ use cli::exit::Exit;
 use futures_util::future::join_all;
 use gotext::Url;
 use rcgen::KeyPair;
-use tls::{Certificate, Connector, RefusedCertificate, UnixTime};
+use tls::{Certificate, Connector, Purpose, RefusedCertificate, Roots};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::certificates::{Ca, Pair, Subject, Validity};
+use super::certificates::{Pair, Subject, Validity};
 use super::directory::Directory;
 use super::files::Files;
-use super::rounds::{Generation, Handshakes, Observation, Port, Presented, Stage, Survey};
+use super::member_config::Member;
+use super::rounds::{Generation, Handshakes, Observation, Port, Presented, Survey};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
@@ -21,7 +22,7 @@ const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 struct Probe {
     port: Port,
     generation: Generation,
-    ca: Ca,
+    roots: Roots,
     connector: Connector,
 }
 
@@ -30,11 +31,10 @@ pub fn survey(directory: &Directory) -> Result<Survey, Exit> {
     let scratch = tempfile::tempdir_in(directory.operator())?;
     let probes = probes(directory, &Files::new(scratch.path()))?;
     let ports: Vec<_> = directory.members.iter().flat_map(|member| Port::BOTH.map(|port| (member, port))).collect();
-    let now = directory.validity().now;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcomes = runtime.block_on(join_all(ports.iter().map(async |(member, port)| {
         let url = &member.urls(*port)[0];
-        let outcome = tokio::time::timeout(TIMEOUT, observe(url, *port, &probes, directory.stage(), now)).await;
+        let outcome = tokio::time::timeout(TIMEOUT, observe(directory, member, *port, &probes)).await;
         outcome.unwrap_or_else(|_| Err(format!("no answer from {} within {TIMEOUT:?}", url.authority)))
     })));
     runtime.shutdown_background();
@@ -53,21 +53,29 @@ fn probes(directory: &Directory, scratch: &Files) -> Result<Vec<Probe>, Exit> {
     let mut probes = Vec::new();
     for generation in directory.stage().involved() {
         for port in Port::BOTH {
-            let ca = directory.ca(port, generation)?;
-            let pair = Pair::new(&scratch.root, &probes.len().to_string());
-            let urls = directory.members.iter().flat_map(|member| member.urls(port));
-            ca.issue(
-                scratch,
-                &pair,
-                &Subject::Probe { hosts: urls.map(|url| url.host().to_owned()).collect() },
-                &KeyPair::generate()?,
-                Validity { days: 1, ..directory.validity() },
-            )?;
-            let settings = tls::Settings { cert: pair.cert, key: pair.key, ..tls::Settings::default() };
-            probes.push(Probe { port, generation, ca, connector: connector(settings)? });
+            let pair = match directory.has_key(port, generation) {
+                true => issue(directory, port, generation, scratch)?,
+                false => directory.witness(port, generation),
+            };
+            // Without a witness, a client has no certificate.
+            let settings = match pair.cert.exists() {
+                true => tls::Settings { cert: pair.cert, key: pair.key, ..tls::Settings::default() },
+                false => tls::Settings::default(),
+            };
+            let roots = Roots::new(tls::read_certificates(&directory.ca_pair(port, generation).cert)?);
+            probes.push(Probe { port, generation, roots, connector: connector(settings)? });
         }
     }
     Ok(probes)
+}
+
+fn issue(directory: &Directory, port: Port, generation: Generation, scratch: &Files) -> Result<Pair, Exit> {
+    let pair = Pair::new(&scratch.root, &format!("{}-{generation}", port.name()));
+    let urls = directory.members.iter().flat_map(|member| member.urls(port));
+    let subject = Subject::Probe { hosts: urls.map(|url| url.host().to_owned()).collect() };
+    let validity = Validity { days: 1, ..directory.validity() };
+    directory.ca(port, generation)?.issue(scratch, &pair, &subject, &KeyPair::generate()?, validity)?;
+    Ok(pair)
 }
 
 fn connector(settings: tls::Settings) -> Result<Connector, tls::SetupError> {
@@ -77,12 +85,16 @@ fn connector(settings: tls::Settings) -> Result<Connector, tls::SetupError> {
 
 /// Also returns the names of the members that a peer port lists.
 async fn observe(
-    url: &Url,
+    directory: &Directory,
+    member: &Member,
     port: Port,
     probes: &[Probe],
-    stage: Stage,
-    now: UnixTime,
 ) -> Result<(Handshakes, Vec<String>), String> {
+    let (url, stage, now) = (&member.urls(port)[0], directory.stage(), directory.validity().now);
+    // The directory's own certificate is the right one for this stage, also if another issuer has made it.
+    let wanted = tls::read_certificates(&Pair::new(&member.path, port.stem()).cert).unwrap_or_default();
+    let is_wanted =
+        |certificate: &Certificate| wanted.first().is_some_and(|wanted| wanted.serial() == certificate.serial());
     let path = match port {
         Port::Client => "/version",
         Port::Peer => "/members",
@@ -97,11 +109,19 @@ async fn observe(
     for probe in probes() {
         let (certificate, response) = get(url, path, &probe.connector).await?;
         if let Some(certificate) = certificate.filter(is_valid) {
-            let issuer = probes().find(|probe| probe.ca.verify(&certificate, now).is_ok());
-            handshakes.presents = issuer.map_or(Presented::OfUnknownCa, |probe| Presented::Of(probe.generation));
+            let has_issued =
+                |probe: &&Probe| tls::verify(&certificate, &[], &probe.roots, Purpose::Client, now).is_ok();
+            let issuer = is_wanted(&certificate)
+                .then(|| stage.issuer())
+                .or(probes().find(has_issued).map(|probe| probe.generation));
+            handshakes.presents = issuer.map_or(Presented::OfUnknownCa, Presented::Of);
+        }
+        // A witness may have expired, so it can only show that a CA is still trusted.
+        let is_assumed = !directory.has_key(port, probe.generation) && stage.trusted().contains(&probe.generation);
+        if response.is_some() || is_assumed {
+            handshakes.trusts.push(probe.generation);
         }
         if let Some(response) = response {
-            handshakes.trusts.push(probe.generation);
             listed = member_names(&response);
         }
     }

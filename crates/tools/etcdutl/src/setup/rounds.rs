@@ -23,6 +23,14 @@ impl Port {
             Port::Peer => "peer",
         }
     }
+
+    /// The name of a member's certificate for this port, without its extension.
+    pub fn stem(self) -> &'static str {
+        match self {
+            Port::Client => "server",
+            Port::Peer => "peer",
+        }
+    }
 }
 
 /// Counts the pairs of CAs that a cluster has had, from 1.
@@ -35,6 +43,22 @@ pub enum Round {
     TrustNew,
     PresentNew,
     DropOld,
+}
+
+impl Round {
+    /// The step that leads to it. After the last check, no replacement is under way.
+    pub fn name(self) -> &'static str {
+        match self {
+            Round::TrustNew => "1",
+            Round::PresentNew => "2",
+            Round::DropOld => "3",
+            Round::None => "check",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<Round> {
+        [Round::TrustNew, Round::PresentNew, Round::DropOld, Round::None].into_iter().find(|round| round.name() == name)
+    }
 }
 
 /// What the operator's directory has written last.

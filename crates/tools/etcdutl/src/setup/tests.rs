@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use tls::{Purpose, Roots, UnixTime};
 
-use super::certificates::{Ca, DAY_SECS, Pair};
+use super::certificates::{Ca, DAY_SECS, Pair, Subject, Validity};
+use super::credentials::Credentials;
 use super::directory::{Archive, Directory, Reissue};
 use super::files::Files;
-use super::member_config::{environment, set};
+use super::member_config::set;
 use super::names::{self, Machine};
 
 const START: UnixTime = UnixTime(1_800_000_000);
@@ -24,7 +25,10 @@ fn created() -> (TempDir, PathBuf) {
     let scratch = tempfile::tempdir().unwrap();
     let path = scratch.path().join("prod");
     let machines = names::machines(&["m2=fd00::2,m1=a.example.org".into()]).unwrap();
-    let archive = Archive { url: "s3://b/p".into(), is_directory: false, variables: Some("A='b'\n".into()) };
+    fs::write(scratch.path().join("given.env"), "A=b\nAWS_SHARED_CREDENTIALS_FILE=keys\n").unwrap();
+    fs::write(scratch.path().join("keys"), "first").unwrap();
+    let credentials = Credentials::from_file(&scratch.path().join("given.env")).ok();
+    let archive = Archive { url: "s3://b/p".into(), is_directory: false, credentials };
     let mut directory = Directory::create(&path, &machines, Some(&archive), START).unwrap();
     directory.add_user("app").unwrap();
     directory.update(Reissue::Invalid).unwrap();
@@ -150,8 +154,10 @@ fn added_cas_and_names_outlast_a_replacement() {
             + &read("members/m1/client-ca.pem")
             + &read("operator/ca/peer-1.pem")),
     );
-    let by_hand = rcgen::generate_simple_self_signed(["*.balancer.example.org".to_owned()]).unwrap();
-    write("members/m1/server.pem", &by_hand.cert.pem());
+    let subject = Subject::Member { name: "m1", hosts: vec!["*.balancer.example.org".to_owned()] };
+    let ca = Ca::load(&Pair::new(&path, "operator/ca/client-1"), START).unwrap();
+    let (key, validity) = (rcgen::KeyPair::generate().unwrap(), Validity { now: START, days: 9 });
+    ca.issue(&Files::new(&path), &Pair::new(&path, "members/m1/server"), &subject, &key, validity).unwrap();
     write("members/m1/jwt.key", "secret");
     write(
         "members/m1/etcd.yml",
@@ -242,7 +248,112 @@ fn names_are_checked() {
 }
 
 #[test]
-fn variables_mean_the_same_to_systemd_and_a_shell() {
-    assert_eq!(environment("# c\nexport A=x&y=\r\n\nB=\"a b\"\nC='$d'").unwrap(), "A='x&y='\nB='a b'\nC='$d'\n");
-    assert!(["[default]", "a = b", "A=$B", "export A=1 B=2"].iter().all(|line| environment(line).is_err()));
+fn certificates_of_other_issuers_outlast_renewals_and_replacements() {
+    let ((_scratch, path), (_other_scratch, namesake)) = (created(), created());
+    let foreign = ["members/m1/server.pem", "members/m1/server-key.pem", "members/m2/peer.pem", "users/app/client.pem"];
+    for file in foreign {
+        fs::copy(namesake.join(file), path.join(file)).unwrap();
+    }
+    let own = fs::read(path.join("members/m1/peer.pem")).unwrap();
+    let mut directory = Directory::open(&path, after(400)).unwrap();
+    for _round in 1..=4 {
+        directory.update(Reissue::All).unwrap();
+        directory.enter(directory.stage().next()).unwrap();
+    }
+    for file in foreign {
+        assert_eq!(fs::read(path.join(file)).unwrap(), fs::read(namesake.join(file)).unwrap(), "{file}");
+    }
+    assert_ne!(fs::read(path.join("members/m1/peer.pem")).unwrap(), own);
+}
+
+#[test]
+fn a_failed_change_can_be_taken_back_whole() {
+    let (_scratch, path) = created();
+    fs::write(path.join("users/app/context.yml"), "endpoints:\n  - a\n").unwrap();
+    let before = contents(&path);
+    let mut directory = Directory::open(&path, after(400)).unwrap();
+    directory.add_member(&Machine::parse("m3=10.0.0.3").unwrap()).unwrap();
+    assert!(directory.update(Reissue::Invalid).is_err());
+    assert_ne!(contents(&path), before);
+    directory.files.undo().unwrap();
+    assert_eq!(contents(&path), before);
+    assert!(!path.join("members/m3").exists() && !path.join("operator/previous").exists());
+}
+
+#[test]
+fn credentials_and_their_files_follow_the_source_unless_a_member_has_its_own() {
+    let (_scratch, path) = created();
+    let read = |file: &str| fs::read_to_string(path.join(file)).unwrap();
+    assert_eq!(read("members/m1/aws-shared-credentials-file"), "first");
+    let own = read("members/m2/archive.env") + "B=own\n";
+    fs::write(path.join("members/m2/archive.env"), &own).unwrap();
+    fs::write(path.join("operator/second"), "second").unwrap();
+    fs::write(path.join("operator/archive.env"), "AWS_SHARED_CREDENTIALS_FILE=second\nAWS_CA_BUNDLE=/etc/hosts\n")
+        .unwrap();
+    Directory::open(&path, START).unwrap().update(Reissue::Invalid).unwrap();
+    let variables = "\nAWS_CA_BUNDLE='/etc/hosts'\nAWS_SHARED_CREDENTIALS_FILE='aws-shared-credentials-file'\n";
+    assert!(read("members/m1/archive.env").ends_with(variables));
+    assert_eq!(read("members/m1/aws-shared-credentials-file"), "second");
+    assert_eq!(read("members/m2/archive.env"), own);
+}
+
+#[test]
+fn credentials_that_a_member_could_not_use_are_noticed() {
+    let scratch = tempfile::tempdir().unwrap();
+    let is_weak = |text: &str| {
+        fs::write(scratch.path().join("env"), text).unwrap();
+        Credentials::from_file(&scratch.path().join("env")).unwrap().weakness("s3://b/p?endpoint=http://h").is_some()
+    };
+    let keys = "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n";
+    assert!(!is_weak(keys));
+    for text in ["", "AWS_ACCESS_KEY_ID=a", "aws_access_key_id=a", "AWS_PROFILE=me", "AZURE_STORAGE_KEY=k"] {
+        assert!(is_weak(text), "{text}");
+    }
+    assert!(is_weak(&format!("{keys}AWS_SESSION_TOKEN=t")));
+}
+
+#[test]
+fn files_are_read_however_an_editor_has_saved_them() {
+    let with_mark = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf16 = |text: &str| with_mark(text).encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for is_utf16 in [false, true] {
+        let encode = |text: &str| -> Vec<u8> { if is_utf16 { utf16(text) } else { with_mark(text).into() } };
+        let (_scratch, path) = created();
+        for file in ["operator/cluster.yml", "operator/context.yml", "operator/archive.env", "members/m1/etcd.yml"] {
+            let text = fs::read_to_string(path.join(file)).unwrap();
+            let repeated = if file.ends_with("etcd.yml") { "auto-compaction-retention: 2h\n" } else { "" };
+            let settings = text.lines().filter(|line| !line.starts_with('#')).map(|line| format!("{line}\n"));
+            fs::write(path.join(file), encode(&(settings.collect::<String>() + repeated))).unwrap();
+        }
+        let mut directory = Directory::open(&path, START).unwrap();
+        directory.add_member(&Machine::parse("m3=10.0.0.3").unwrap()).unwrap();
+        directory.update(Reissue::All).unwrap();
+        assert_eq!(directory.members[2].settings().unwrap().auto_compaction_retention, "2h");
+    }
+}
+
+#[test]
+fn a_rebuilt_directory_leads_to_new_cas_without_an_outage() {
+    let (scratch, old) = created();
+    let installed = |name: &str| {
+        let files = contents(&old.join("members").join(name)).into_iter();
+        files
+            .map(|(path, text)| (path.file_name().unwrap().to_string_lossy().into_owned(), text.into_bytes()))
+            .collect()
+    };
+    let new = scratch.path().join("new");
+    let mut directory = super::rebuild::rebuild(&new, &[installed("m2"), installed("m1")], START).unwrap();
+    let is_kept = |file: &str| fs::read(new.join(file)).unwrap() == fs::read(old.join(file)).unwrap();
+    let kept =
+        ["members/m1/peer.pem", "members/m2/etcd.yml", "operator/archive.key", "operator/aws-shared-credentials-file"];
+    assert!(kept.into_iter().all(is_kept));
+    let trusts_old_user =
+        || accepts(scratch.path(), "new/members/m1/client-ca.pem", "prod/users/app/client", Purpose::Client, START);
+    directory.add_user("app").unwrap();
+    for round in 1..=4 {
+        directory.update(Reissue::Invalid).unwrap();
+        assert!(works(&new, START), "{round}");
+        assert_eq!(trusts_old_user(), round < 3);
+        directory.enter(directory.stage().next()).unwrap();
+    }
 }

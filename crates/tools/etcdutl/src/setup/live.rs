@@ -1,0 +1,185 @@
+//! Asks the running members, as root. Each question makes new connections, because members restart in between.
+
+use std::time::Duration;
+
+use cli::exit::Exit;
+use client::{Client, Config, Credentials, Method, methods};
+use ctl_common::views;
+use futures_util::future::join_all;
+use gotext::Url;
+use prost::Message;
+use proto::errors::ClientError;
+use proto::etcdserverpb::{AuthenticateRequest, Member, MemberListRequest, ResponseHeader, StatusRequest};
+use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse, ReadinessRequest};
+use proto::reports::MemberReadiness;
+use tokio::time::{Instant, timeout};
+
+use super::directory::{Directory, ROOT_PASSWORD};
+use super::files;
+use super::member_config;
+use super::rounds::Port;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(6);
+/// A member answers only after it has given up on those that hang.
+const READINESS_TIMEOUT: Duration = Duration::from_secs(15);
+const LAG_MS_MAX: i64 = 60_000;
+
+/// Why the archive lacks recent writes.
+pub enum ArchiveProblem {
+    Failing(String),
+    NoWriter,
+    NoSnapshot,
+    Behind,
+}
+
+impl ArchiveProblem {
+    /// Whether it usually ends by itself.
+    pub fn is_passing(&self) -> bool {
+        matches!(self, ArchiveProblem::NoSnapshot | ArchiveProblem::Behind)
+    }
+}
+
+impl std::fmt::Display for ArchiveProblem {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            ArchiveProblem::Failing(why) => why,
+            ArchiveProblem::NoWriter => "no member that answers writes it",
+            ArchiveProblem::NoSnapshot => "it lacks a full snapshot",
+            ArchiveProblem::Behind => "it is more than a minute behind",
+        })
+    }
+}
+
+pub struct Live {
+    runtime: tokio::runtime::Runtime,
+    urls: Vec<Url>,
+    connector: tls::Connector,
+    /// For members that take no certificate as a login.
+    password: Option<String>,
+    /// Where the directory expects the archive, without secrets.
+    archive_urls: Vec<String>,
+}
+
+impl Live {
+    pub fn new(directory: &Directory) -> Result<Live, Exit> {
+        let context = directory.operator().join(ctl_common::contexts::FILE);
+        let keys = member_config::keys(&files::read(&context)?)?;
+        let file = |key: &str| context.with_file_name(keys.get(key).and_then(|path| path.as_str()).unwrap_or(key));
+        let settings =
+            tls::Settings { trusted_ca: file("cacert"), cert: file("cert"), key: file("key"), ..Default::default() };
+        let password = files::read(&directory.members[0].path.join(ROOT_PASSWORD)).ok();
+        let archive_urls = directory.members.iter().filter_map(|member| Some(member.settings().ok()?.archive?.url));
+        Ok(Live {
+            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
+            urls: directory.members.iter().map(|member| member.urls(Port::Client)[0].clone()).collect(),
+            archive_urls: archive_urls.map(|url| archivestore::display_url(&url)).collect(),
+            connector: client::connector(&settings)?,
+            password: password.map(|text| text.trim_end_matches(['\r', '\n']).to_owned()),
+        })
+    }
+
+    /// Who is ready, as `etcdctl member can-stop` sees it.
+    pub fn readiness(&self) -> Result<Vec<MemberReadiness>, String> {
+        let mut views = self.ask(&methods::reports::READINESS, &ReadinessRequest {}, READINESS_TIMEOUT)?.into_iter();
+        let first = views.next().expect("there is an answer");
+        Ok(views::combine(first, views))
+    }
+
+    /// The present members. Errs unless the cluster has a majority that works.
+    pub fn members(&self) -> Result<Vec<Member>, String> {
+        let mut lists = self.ask(&methods::MEMBER_LIST, &MemberListRequest { linearizable: true }, CALL_TIMEOUT)?;
+        Ok(lists.swap_remove(0).members)
+    }
+
+    /// The header of the member with the highest revision, if any answers.
+    pub fn newest(&self) -> Option<ResponseHeader> {
+        let answers = self.ask(&methods::STATUS, &StatusRequest {}, CALL_TIMEOUT).ok()?;
+        answers.into_iter().filter_map(|status| status.header).max_by_key(|header| header.revision)
+    }
+
+    /// What is wrong with the archive, as the members see it. Errs if none answers.
+    pub fn archive_problem(&self) -> Result<Option<ArchiveProblem>, String> {
+        let mut answers = self.ask(&methods::ARCHIVE_STATUS, &ArchiveStatusRequest {}, CALL_TIMEOUT)?;
+        // A machine that has missed a restore answers for the old cluster, whose revision is lower.
+        let cluster_id = |status: &ArchiveStatusResponse| status.header.map(|header| header.cluster_id);
+        let newest =
+            answers.iter().max_by_key(|status| status.header.map(|header| header.revision)).and_then(cluster_id);
+        answers.retain(|status| cluster_id(status) == newest);
+        let weight = |status: &ArchiveStatusResponse| (status.writing, !status.error.is_empty(), status.enabled);
+        let status = answers.into_iter().max_by_key(weight).expect("there is an answer");
+        Ok(match status {
+            _ if status.enabled && !self.archive_urls.contains(&status.url) => {
+                let url = ctl_common::archive::shown(status.url.as_bytes());
+                Some(ArchiveProblem::Failing(format!("the members write another archive, {url}")))
+            }
+            _ if !status.error.is_empty() => Some(ArchiveProblem::Failing(status.error)),
+            _ if !status.writing => Some(ArchiveProblem::NoWriter),
+            _ if status.incomplete => Some(ArchiveProblem::NoSnapshot),
+            _ if status.lag_ms > LAG_MS_MAX => Some(ArchiveProblem::Behind),
+            _ => None,
+        })
+    }
+
+    /// Whether the cluster refuses the password with which members join.
+    pub fn refuses_password(&self) -> bool {
+        let Some(password) = self.password.clone() else { return false };
+        let request = AuthenticateRequest { name: super::names::ROOT.into(), password: password.into() };
+        self.ask(&methods::AUTHENTICATE, &request, CALL_TIMEOUT)
+            .is_err_and(|why| why.contains("invalid user ID or password"))
+    }
+
+    /// Asks all members at once. There is at least one answer, or else the error of the first member.
+    fn ask<Req, Res>(&self, method: &Method<Req, Res>, request: &Req, limit: Duration) -> Result<Vec<Res>, String>
+    where
+        Req: Message + Clone + 'static,
+        Res: Message + Default + 'static,
+    {
+        let call = async |url: &Url, credentials: Option<Credentials>| {
+            let tls = Some(self.connector.clone());
+            let client =
+                Client::new(Config { endpoints: vec![url.to_string()], tls, credentials, ..Config::default() })?;
+            client.until(Some(Instant::now() + limit)).call(method, request.clone()).await
+        };
+        let ask_one = async |url: &Url| {
+            // A client would try to connect again and again until its deadline.
+            let connected = timeout(CONNECT_TIMEOUT, netio::connect_tcp(&url.authority, None)).await;
+            connected.map_err(|_| "no answer".to_owned())?.map_err(|error| error.to_string())?;
+            let answer = match (call(url, None).await, &self.password) {
+                (Err(error), Some(password)) if error.known() == Some(ClientError::UserEmpty) => {
+                    call(url, Some(Credentials { user: super::names::ROOT.to_owned(), password: password.clone() }))
+                        .await
+                }
+                (answer, _) => answer,
+            };
+            answer.map_err(|error| error.to_string())
+        };
+        let results: Vec<Result<Res, String>> = self.runtime.block_on(join_all(self.urls.iter().map(&ask_one)));
+        match &results[0] {
+            Err(why) if results.iter().all(Result::is_err) => {
+                Err(format!("no member answers ({}: {why})", self.urls[0]))
+            }
+            _ => Ok(results.into_iter().flatten().collect()),
+        }
+    }
+}
+
+/// Repeats an attempt until the time is over, and says what it waits for.
+pub fn persist<T>(limit: Duration, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+    /// Most waits are shorter, and need no explanation.
+    const QUIET: Duration = Duration::from_secs(10);
+    const PAUSE: Duration = Duration::from_millis(500);
+    let (began, mut said) = (std::time::Instant::now(), String::new());
+    loop {
+        match attempt() {
+            Err(why) if began.elapsed() < limit => {
+                if began.elapsed() >= QUIET && why != said {
+                    cli::errln!("Waiting: {why}");
+                    said = why;
+                }
+                std::thread::sleep(PAUSE);
+            }
+            result => return result,
+        }
+    }
+}
