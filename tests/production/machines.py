@@ -1,26 +1,50 @@
-"""Debian machines with systemd on one bridge, and the shell of their operator. The caller must be in namespaces of its own."""
+"""Debian machines with systemd and sshd on one bridge, and the shell of their operator. The caller must be in namespaces of its own."""
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
+import threading
 import uuid
-from contextlib import ExitStack
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from harness import CACHE, Word, attempt, check, eventually, output, retry
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 OPERATOR = "10.0.0.100"
-# Stand-ins for the two commands, which enter the machine's namespaces. MACHINES has a link to its first process under each address.
-SSH = """#!/bin/bash
-pid=$(basename "$(readlink "$MACHINES/${1#root@}")")
-exec nsenter -t "$pid" -a -r -w env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -c "cd /root; ${*:2}"
+MEMBERS = (1, 2, 3)
+# Machine 3 takes root. On the others, the operator has sudo, and a shell that prints something at each login.
+SSH_CONFIG = """Host 10.0.0.3
+  User root
+Host *
+  User admin
+  IdentityFile {folder}/key
+  IdentitiesOnly yes
+  BatchMode yes
+  StrictHostKeyChecking no
+  UserKnownHostsFile /dev/null
+  LogLevel ERROR
 """
-SCP = r"""#!/bin/bash
-mapfile -t words < <(printf '%s\n' "$@" | sed -E "s|:$|:/root|; s|^root@([^:]*):|$MACHINES/\1/root|")
-exec cp "${words[@]}"
+ACCOUNTS = """useradd -m -s /bin/bash -p '*' admin
+echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
+echo '[ -z "${BASH_EXECUTION_STRING##*sudo -n*}" ] && printf Welcome' >/home/admin/.bashrc
+for home in /root /home/admin; do install -D -m 644 /root/key.pub $home/.ssh/authorized_keys; done"""
+# ssh finds its configuration in the home of the real user, whatever HOME is.
+SSH = """#!/bin/sh
+exec ${{INTERRUPT_AT:+python3 {here}/interrupt.py}} /usr/bin/ssh -F {folder}/ssh_config "$@"
 """
+SCP = """#!/bin/sh
+exec /usr/bin/scp -F {folder}/ssh_config "$@"
+"""
+
+
+def interrupted(at: str, action: str, command: str) -> str:
+    """The command, with an action before the request `HOST OPERATION`."""
+    return f"(export INTERRUPT_AT='{at}' INTERRUPT_WITH={shlex.quote(action)}; {command})"
 
 
 class Machines(ExitStack):
@@ -31,24 +55,28 @@ class Machines(ExitStack):
         self.ours = ours
         self.folder = folder
         self.pids: dict[int, int] = {}
+        self.parents: dict[int, subprocess.Popen[bytes]] = {}
         path = f"{folder}/bin:{ours}:{os.environ['PATH']}"
-        self.variables = {"PATH": path, "HOME": str(folder), "MACHINES": f"{folder}/machines", "PYTHONDONTWRITEBYTECODE": "1"}
+        self.variables = {"PATH": path, "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
         sections = re.split(r"(?m)^## ", (CHECKOUT / "docs/production.md").read_text())[1:]
         sections = [text for text in sections if "```sh" in text]
-        self.unread = {text.split("\n")[0]: "".join(re.findall(r"(?ms)^```sh\n(.*?)^```", text)) for text in sections}
+        self.unread: dict[str, list[str]] = {text.split("\n")[0]: re.findall(r"(?ms)^```sh\n(.*?)^```", text) for text in sections}
+        for block in sum(self.unread.values(), []):
+            check(not re.search(r"\b(for|until|while|sed|export)\b|\(\)", block), f"the page has a script: {block}")
 
     def prepare(self) -> None:
-        (self.folder / "shell").touch()
         (self.folder / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"10.0.0.{n} host{n}.test\n" for n in (1, 2, 3)))
-        self.sh(f"""mkdir bin machines cgroups
+        self.sh(f"""mkdir bin cgroups
+            ssh-keygen -q -t ed25519 -N '' -f key
             mount --bind hosts /etc/hosts
             ip link set lo up
             ip link add lan address 02:00:00:00:00:01 up type bridge
             ip address add {OPERATOR}/24 dev lan
             mount -t cgroup -o none,name=systemd cgroup cgroups""")
         self.callback(self.sh, "umount cgroups /etc/hosts")
+        (self.folder / "ssh_config").write_text(SSH_CONFIG.format(folder=self.folder))
         for name, text in ("ssh", SSH), ("scp", SCP):
-            (self.folder / "bin" / name).write_text(text)
+            (self.folder / "bin" / name).write_text(text.format(folder=self.folder, here=Path(__file__).parent))
             (self.folder / "bin" / name).chmod(0o755)
         # Each machine keeps the packages and their files in memory.
         self.sh(f"mkdir programs; for name in etcd etcdctl etcdutl; do strip -o programs/$name '{self.ours}'/$name; done")
@@ -56,16 +84,62 @@ class Machines(ExitStack):
         output(attempt(CHECKOUT / "packaging/build", self.folder / "programs", self.folder / "packages", "deb", variables=variables))
 
     def sh(self, script: str, status: int = 0) -> str:
-        """Runs commands with the functions that the page has defined so far."""
-        done = attempt("bash", "-euo", "pipefail", "-c", f". ./shell\n{script}", variables=self.variables, cwd=self.folder)
+        done = attempt("bash", "-euo", "pipefail", "-c", script, variables=self.variables, cwd=self.folder, timeout_secs=600)
         return output(done, status)
 
+    def take(self, heading: str) -> str:
+        """The next block of a section of the page."""
+        return self.unread[heading].pop(0)
+
     def follow(self, heading: str) -> str:
-        """Runs the blocks of a section of the page."""
-        return self.sh(self.unread.pop(heading) + "[ $? = 0 ]\n(declare -f; export -p) > shell.new; mv shell.new shell")
+        """Runs that block."""
+        return self.sh(self.take(heading) + "[ $? = 0 ]")
 
     def on(self, number: int, command: str, status: int = 0) -> str:
-        return output(attempt("ssh", f"10.0.0.{number}", command, variables=self.variables), status)
+        """Works without the machine's network."""
+        enter = ["nsenter", "-t", str(self.pids[number]), "-a", "-r", "-w", "env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"]
+        return output(attempt(*enter, "sh", "-c", f"cd /root; {command}"), status)
+
+    def member_pids(self) -> list[str]:
+        return [self.on(number, "systemctl show --property MainPID --value etcd").strip() for number in MEMBERS]
+
+    def state(self, directory: str = "prod") -> list[str]:
+        """What a command that changes nothing must leave as it is."""
+        listing = "find {} -type f -exec sha256sum {{}} + | sort"
+        on_machines = [self.on(number, listing.format("/etc/etcd /etc/systemd/system")) for number in MEMBERS]
+        return [self.sh(listing.format(directory)), *on_machines, *self.member_pids()]
+
+    def await_no_finding(self) -> None:
+        retry("doctor has no finding", lambda: "3 of 3 up" in self.sh("etcdctl --context prod doctor"))
+
+    @contextmanager
+    def writing(self, context: str = "prod") -> Iterator[None]:
+        """Meanwhile, each write must succeed. Only one whose member stops at that moment is repeated."""
+        ended = threading.Event()
+        put = f"etcdctl --context {context} --dial-timeout 30s --command-timeout 30s put /billing/load x"
+
+        def write() -> None:
+            while not ended.wait(0.3):
+                self.sh(f"{put} || {put}")
+
+        with ThreadPoolExecutor(1) as pool:
+            load = pool.submit(write)
+            try:
+                yield
+            finally:
+                ended.set()
+            load.result()
+
+    def power(self, number: int, is_on: bool) -> None:
+        """The machine's disk is in memory, so it only stops its member and answers nobody."""
+        self.sh(f"ip link set port{number} {'up' if is_on else 'down'}; ip neighbour flush dev lan")
+        self.on(number, "systemctl start --no-block etcd" if is_on else "systemctl stop etcd")
+
+    def destroy(self, number: int) -> None:
+        self.sh(f"ip link delete port{number}")
+        self.parents[number].kill()
+        pid = self.pids.pop(number)
+        eventually("the machine has ended", lambda: not Path(f"/proc/{pid}/root/etc").exists())
 
     def start(self, name: str, *words: Word) -> subprocess.Popen[bytes]:
         """Its output goes to NAME.log."""
@@ -79,17 +153,18 @@ class Machines(ExitStack):
     def boot(self, number: int) -> None:
         # Each systemd needs its own cgroup, because all have a unit of the same name.
         group = f"cgroups/quorate-{uuid.uuid4().hex}"
-        self.sh(f"mkdir {group} disk{number}")
+        self.sh(f"mkdir -p {group} disk{number}")
         self.callback(retry, "the machine ends", lambda: self.sh(f"find {group} -type d -delete") == "")
         enter = f'echo 0 > {group}/cgroup.procs; exec unshare --cgroup --mount --pid --uts --ipc --net --fork --kill-child "$@"'
         boot = [CHECKOUT / "tests/packages/boot", CACHE / "debian-root", self.folder / f"disk{number}"]
-        outer = self.start(f"machine{number}", "sh", "-ec", enter, "sh", *boot)
+        outer = self.parents[number] = self.start(f"machine{number}", "sh", "-ec", enter, "sh", *boot)
         pid = self.pids[number] = int(retry("the machine starts", lambda: self.sh(f"pgrep -x systemd -P {outer.pid}")))
-        (self.folder / f"machines/10.0.0.{number}").symlink_to(f"/proc/{pid}")
-        self.sh(f"""ip link add port{number} up master lan type veth peer name eth0 netns {pid}
+        self.sh(f"""ip link add port{number} up master lan type veth peer name eth0 address 02:00:00:00:01:0{number} netns {pid}
             nsenter -t {pid} -n sh -ec 'ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up'""")
         shutil.copytree(self.folder / "packages", f"/proc/{pid}/root/root", dirs_exist_ok=True)
         retry("systemd is up", lambda: self.on(number, "systemctl is-system-running --wait"))
+        shutil.copy(self.folder / "key.pub", f"/proc/{pid}/root/root")
+        self.on(number, ACCOUNTS)
 
     def add_ipv6(self) -> None:
         self.sh("ip address add fd00::100/64 dev lan nodad")
