@@ -124,7 +124,7 @@ impl Live {
     /// Whether the cluster refuses the password with which members join.
     pub fn refuses_password(&self) -> bool {
         let Some(password) = self.password.clone() else { return false };
-        let request = AuthenticateRequest { name: super::names::ROOT.into(), password: password.into() };
+        let request = AuthenticateRequest { name: super::names::ROOT.into(), password };
         self.ask(&methods::AUTHENTICATE, &request, CALL_TIMEOUT)
             .is_err_and(|why| why.contains("invalid user ID or password"))
     }
