@@ -80,19 +80,35 @@ def restore_killed_at_each_step(machines: Machines) -> None:
     machines.sh("etcdutl cluster status prod")
 
 
-def kill_after_the_record(machines: Machines) -> None:
-    killed = interrupted("10.0.0.1 install", 'kill -9 "$ETCDUTL" "$PPID"', f"{RESTORE} --yes")
+def kill_after_the_record(machines: Machines, flags: str = "") -> None:
+    killed = interrupted("10.0.0.1 install", 'kill -9 "$ETCDUTL" "$PPID"', f"{RESTORE} --yes {flags}")
     machines.sh(f"{killed} >>killed.log 2>&1 && exit 1; [ $? = 137 ]")
 
 
 def restore_given_up(machines: Machines) -> None:
-    kill_after_the_record(machines)
+    kill_after_the_record(machines, "--to-time '0s ago'")
     for number in MEMBERS:
         machines.on(number, "rm /etc/systemd/system/etcd.service.d/quorate-restore.conf; systemctl daemon-reload; systemctl start --no-block etcd")
     revision = put(machines, "after giving up")
-    machines.refuses(f"echo no | {RESTORE}", 1, "This is a new one")
+    machines.refuses(f"echo no | {RESTORE}", 1, "That no longer counts")
     machines.sh("etcdutl cluster deliver prod; etcdutl cluster drill prod")
     check(put(machines, "after giving up") == revision + 1, "it is no longer the old cluster")
+
+
+def members_that_are_not_gone(machines: Machines) -> None:
+    revision = put(machines, "kept")
+    for number in 2, 3:
+        machines.on(number, "mv /usr/bin/etcd /usr/bin/hidden")
+    machines.refuses(f"{RESTORE} --yes --gone m2,m3", 1, "still takes writes")
+    for number in 2, 3:
+        machines.on(number, "mv /usr/bin/hidden /usr/bin/etcd")
+    check(put(machines, "kept") == revision + 1, "it is no longer the old cluster")
+
+
+def moved_archive(machines: Machines) -> None:
+    machines.sh("cp -r prod before-move; sed -i 's,s3://backups/prod,&-moved,' prod/members/*/etcd.yml; etcdutl cluster deliver prod")
+    machines.refuses("etcdutl cluster drill before-move", 1, "this directory is an old copy")
+    machines.sh("etcdutl cluster drill prod")
 
 
 def restore_without_a_machine(machines: Machines) -> None:

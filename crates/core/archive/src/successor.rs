@@ -6,7 +6,7 @@ use crate::store::{Store, StoreError};
 
 const NAME: &str = "successor";
 
-/// The location of the next archive, if the cluster was restored.
+/// The location of the next archive, if the cluster was restored or has moved its archive.
 pub fn successor(store: &dyn Store) -> Result<Option<String>> {
     match store.get(NAME) {
         Ok(content) => Ok(Some(String::from_utf8_lossy(&content).trim().to_owned())),
@@ -23,7 +23,7 @@ pub fn name_successor(store: &dyn Store, location: &str) -> Result<()> {
     }
 }
 
-/// For a restore that was given up before its cluster ran.
+/// For a cluster that has come back to this archive.
 pub fn forget_successor(store: &dyn Store, location: &str) -> Result<()> {
     if successor(store)?.as_deref() == Some(location) { Ok(store.delete(NAME)?) } else { Ok(()) }
 }

@@ -118,7 +118,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     // This only warns, so a store that refuses the question must not stop the restore.
     if let Ok(Some(successor)) = archive.successor() {
         let successor = ctl_common::archive::shown(successor.as_bytes());
-        cli::errln!("Warning: the cluster was restored before, and its later writes are in {successor}.");
+        cli::errln!("Warning: the cluster has gone on in another archive, and its later writes are in {successor}.");
     }
     let has_old_id = cluster_id == Some(archive.cluster_id());
     if has_old_id && (has_several || archive.had_other_members().map_err(Exit::error)?) {

@@ -82,19 +82,38 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     });
     let delivery = offered.or_else(|exit| directory.files.undo().map_err(Exit::from).and(Err(exit)))?;
     let starts_members = delivery.offers.iter().flatten().any(|changes| changes.step != Step::Keep);
-    let report = delivery.carry_out(flags.get(WAIT))?;
+    let former_urls: Vec<String> =
+        machines.iter().filter_map(|machine| machine.installed_setting("archive-to")).collect();
+    let (report, live) = (delivery.carry_out(flags.get(WAIT))?, Live::new(&directory)?);
     print(&lines(&machines, &report))?;
     let failed = report.iter().filter(|outcome| outcome.is_err()).count();
     if failed > 0 {
+        warn_of_password(&directory, &live);
         return Err(Exit::error(format!(
             "{failed} of {} members are not done; mend that, and deliver again",
             report.len()
         )));
     }
-    if backup.is_some() && starts_members {
-        await_archive(&Live::new(&directory)?, flags.get(WAIT))?;
+    let Some(backup) = backup.filter(|_| starts_members) else { return Ok(()) };
+    await_archive(&live, flags.get(WAIT))?;
+    for former in former_urls.iter().filter(|url| **url != backup.url) {
+        // The first step matters if the archive has moved back.
+        if let Err(why) = backup.forget_successor(former).and_then(|()| backup.at(former).name_successor(&backup.url)) {
+            cli::errln!("warning: an old copy of this directory could restore the old archive: {why}");
+            break;
+        }
     }
     Ok(())
+}
+
+pub fn warn_of_password(directory: &Directory, live: &Live) {
+    if live.refuses_password() {
+        cli::errln!(
+            "warning: root has another password in the cluster, so no member can join. Give root the one in root-password:\n  \
+             {} user passwd root",
+            advice::etcdctl(directory.operator())
+        );
+    }
 }
 
 /// The flags for `install.sh` among these.

@@ -27,6 +27,7 @@
     echo "clock $(date +%s)"
     systemctl show --property ActiveState,StatusText etcd | sed 's/=/ /'
     [ ! -e $fence ] || echo "fenced $(sed -n 's/^# Choice: //p' $fence)"
+    [ ! -e $fence ] || sed -n '2s/^#/fenced-for/p' $fence
     for staged in "$1"/restoring-*/member; do
       [ ! -d "$staged" ] || basename "$(dirname "$staged")" | sed 's/^restoring-/staged /'
     done

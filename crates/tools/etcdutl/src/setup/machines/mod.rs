@@ -13,7 +13,7 @@ use cli::TypedFlag;
 use cli::exit::Exit;
 
 pub use self::session::{Failure, Session};
-use super::member_config::Member;
+use super::member_config::{self, Member};
 use super::payload::Payload;
 
 pub const SSH_USER: TypedFlag<String> = TypedFlag::new(
@@ -50,6 +50,8 @@ pub struct Facts {
     pub status_text: String,
     /// If a restore keeps the member from starting, the note that it has left.
     pub fence: Option<String>,
+    /// That of the cluster for which the member was stopped.
+    pub fence_token: String,
     /// That of the cluster whose restored data waits here; empty if none does.
     pub staged_token: String,
     pub has_data: bool,
@@ -137,6 +139,7 @@ impl Machine {
             },
             status_text: session::one_line(fact("StatusText").as_bytes()),
             fence: facts.get("fenced").map(|note| (*note).to_owned()),
+            fence_token: fact("fenced-for").to_owned(),
             staged_token: fact("staged").to_owned(),
             has_data: facts.contains_key("data"),
             free_bytes: fact("free").parse().map_err(garbled)?,
@@ -181,6 +184,12 @@ impl Machine {
 
     pub fn installed_file(&self, name: &str) -> Result<Vec<u8>, String> {
         Ok(self.session()?.call("get_installed", &[name])?)
+    }
+
+    /// A top-level setting in the installed configuration whose value is a text.
+    pub fn installed_setting(&self, key: &str) -> Option<String> {
+        let config = gotext::decode_text(self.installed_file(member_config::FILE).ok()?).ok()?;
+        Some(member_config::keys(&config).ok()?.get(key)?.as_str()?.to_owned())
     }
 
     /// Stops the member until it gets the files of the cluster with this token.

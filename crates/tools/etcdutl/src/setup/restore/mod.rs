@@ -76,23 +76,32 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     // A mistake in a file shows before ssh asks for anything.
     let payloads = deliver::payloads(&directory)?;
     let mut machines = machines::connect(&directory.members, flags.get(SSH_USER), Access::Change)?;
+    let overrides = deliver::overrides(flags, &[ALLOW_INVALID, ALLOW_OLDER, REPLACE_MEMBER]);
     for (machine, payload) in machines.iter_mut().zip(&payloads) {
         // It is better to stop a member than to believe that it is gone, but a broken machine must not block the restore.
         if flags.get(GONE).contains(&machine.name)
             && machine.is_reached()
-            && let Err(obstacle) = machine.offer(payload, &[])
+            && let Err(obstacle) = machine.offer(payload, &Vec::from_iter(overrides.iter().map(String::as_str)))
         {
             machine.leave_out(obstacle.text());
         }
     }
-    let overrides = deliver::overrides(flags, &[ALLOW_INVALID, ALLOW_OLDER, REPLACE_MEMBER]);
     let noted = machines.iter().find_map(|machine| serde_json::from_str(&machine.facts().ok()?.fence?).ok());
     let earlier = record::unfinished(&directory)?.map(|restore| restore.choice).or(noted);
-    let choice = earlier.filter(|earlier| choice.continues(earlier)).unwrap_or(choice);
+    let unfinished = resume::unfinished(&mut directory, &machines, flags.get(GONE))?;
+    let choice = match earlier.filter(|earlier| choice.continues(earlier) && !earlier.typed.is_empty()) {
+        // Somebody has gone back to the old cluster, so the earlier choice would drop its new writes.
+        Some(earlier) if unfinished.is_none() && Live::new(&directory)?.members().is_ok() => {
+            let typed = ctl_common::archive::shown(earlier.typed.as_bytes());
+            cli::errln!("note: an interrupted restore had {typed}. That no longer counts, because the cluster works.");
+            choice
+        }
+        earlier => earlier.unwrap_or(choice),
+    };
     if !choice.typed.is_empty() {
         print(&format!("Chosen with {}\n", ctl_common::archive::shown(choice.typed.as_bytes())))?;
     }
-    let restore = match resume::unfinished(&mut directory, &machines, flags.get(GONE))? {
+    let restore = match unfinished {
         Some(restore) if !choice.continues(&restore.choice) => {
             return Err(Exit::error(format!(
                 "an unfinished restore of {} comes first. Finish it without {}",
@@ -174,7 +183,7 @@ fn begin(
 fn refuse_successor(successor: Option<String>, backup: &Backup<'_>) -> Result<(), Exit> {
     let Some(successor) = successor else { return Ok(()) };
     Err(Exit::error(format!(
-        "the cluster was restored from {} before, and its archive has been {} since. So this directory is an old copy. Use \
+        "the cluster's archive has moved from {} to {}. So this directory is an old copy. Use \
          the newer one, or get one from the machines with 'etcdutl cluster rebuild'. If both are lost, set archive-to in each \
          etcd.yml to that location",
         backup.shown_url(),
@@ -238,6 +247,7 @@ fn finish(
     // What is left is work for a delivery. Another restore must be possible, even if the new members are lost too.
     record::write(directory, &Restore { is_finished: true, ..restore.clone() })?;
     let live = Live::new(directory)?;
+    deliver::warn_of_password(directory, &live);
     let deliver_again = advice::command("deliver", directory);
     if machines.iter().zip(&report).any(|(machine, outcome)| machine.is_reached() && outcome.is_err())
         || live.members().is_err()
@@ -248,13 +258,6 @@ fn finish(
     }
     if live.newest().is_none_or(|header| header.revision < restore.raised_revision) {
         return Err(Exit::error("the members run, but not with the restored data; see 'etcdutl cluster status'"));
-    }
-    if live.refuses_password() {
-        cli::errln!(
-            "warning: root has another password in the restored data, so no member can join. Give root the password in \
-             root-password:\n  {} user passwd root",
-            advice::etcdctl(directory.operator())
-        );
     }
     print(&format!("Restored {}. The revision is now {} or more.\n", restore.state, restore.raised_revision))?;
     if !machines.iter().all(Machine::is_reached) {

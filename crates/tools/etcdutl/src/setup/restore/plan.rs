@@ -59,7 +59,7 @@ pub fn check_machines(machines: &[Machine], offers: &[Result<Changes, Obstacle>]
     match machines.iter().zip(offers).filter_map(obstacle).collect::<String>() {
         none if none.is_empty() => Ok(()),
         lines => Err(Exit::error(format!(
-            "not all machines are ready, so nothing was changed{lines}\nTo go on without one, name it in --gone"
+            "not all machines are ready, so nothing was changed{lines}\nTo go on without one, stop its member for good, and name it in --gone"
         ))),
     }
 }
@@ -86,8 +86,10 @@ impl<'a> Plan<'a> {
             }
         }
         let running = live.members().ok();
+        let archived_size = contents.size.filter(|_| matches!(source, Source::Archived { .. })).unwrap_or(0);
         let size = match &running {
-            Some(members) => members.iter().filter(|member| !member.is_learner).count(),
+            // A member that has just joined may be about to get its vote.
+            Some(members) => members.iter().filter(|member| !member.is_learner).count().max(archived_size),
             None => contents.size.or(sizes.first().copied()).unwrap_or(listed.len()),
         };
         // Spares may have been placed as such, for example at another site.
@@ -180,6 +182,11 @@ impl<'a> Plan<'a> {
                 thread.join().expect("a stop does not panic").map_err(|why| at(machine, &why))
             })
         })?;
+        if live.members().is_ok() {
+            return Err(Exit::error(
+                "the old cluster still takes writes, so the members in --gone are not gone; stop them",
+            ));
+        }
         Ok(self.highest.max(seen))
     }
 

@@ -46,12 +46,10 @@ pub fn unfinished(directory: &mut Directory, machines: &[Machine], gone: &[Strin
 
 fn observe(machine: &Machine, restore: &Restore) -> Voter {
     let Ok(facts) = machine.facts() else { return Voter::Unknown };
-    let config = machine.installed_file(member_config::FILE).unwrap_or_default();
-    let keys = member_config::keys(&String::from_utf8_lossy(&config)).unwrap_or_default();
-    let token = keys.get(member_config::TOKEN).and_then(|token| token.as_str());
-    if token == Some(&restore.token) && facts.has_data {
+    let token = machine.installed_setting(member_config::TOKEN);
+    if token.as_ref() == Some(&restore.token) && facts.has_data {
         Voter::Switched
-    } else if token == Some(&restore.former_token) && facts.fence.is_none() {
+    } else if token.as_ref() == Some(&restore.former_token) && facts.fence_token != restore.token {
         Voter::Reverted
     } else if facts.staged_token == restore.token {
         Voter::Staged
