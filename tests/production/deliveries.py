@@ -137,7 +137,7 @@ def directory_of_an_earlier_release(machines: Machines) -> None:
     machines.sh("echo 'max-txn-ops: 200' >>earlier/members/m1/etcd.yml")
     check("accept an outage" in machines.sh("etcdutl cluster deliver earlier --wait 1s || true"), "the only member was restarted")
 
-    machines.sh("etcdutl init other m1=10.0.0.5")
-    machines.refuses("etcdutl cluster deliver other", 1, "--replace-member")
-    machines.sh("etcdutl cluster deliver other --replace-member")
-    check(machines.sh("etcdctl --context other/operator get key") == "", "the new member has the old data")
+    machines.sh("etcdutl init usurper m1=10.0.0.5")
+    machines.refuses("etcdutl cluster deliver usurper", 1, "--replace-member")
+    machines.sh("etcdutl cluster deliver usurper --replace-member")
+    check(machines.sh("etcdctl --context usurper/operator get key") == "", "the new member has the old data")
