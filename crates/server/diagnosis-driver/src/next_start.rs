@@ -1,6 +1,6 @@
 //! Whether the next start could use its configuration file and the files that its settings name.
 
-use config::{Config, ConfigError, Loaded, LogConfig};
+use config::Config;
 use member::startup::options::member_dir;
 use proto::quoratepb::UnusableFile;
 use rustix::fs::{Access, AtFlags, CWD};
@@ -116,24 +116,8 @@ fn tls_files(config: &Config) -> Vec<PathBuf> {
 }
 
 fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
-    struct DryRun(String);
-
-    impl config::Source for DryRun {
-        fn read(&mut self, _: &str) -> io::Result<String> {
-            Ok(self.0.clone())
-        }
-
-        fn open_log(&mut self, _: &LogConfig) -> Result<(), ConfigError> {
-            Ok(())
-        }
-    }
-
-    let arguments = [format!("--config-file={}", file.display())];
-    let (_notices, loaded) = config::load(&arguments, &[], &mut DryRun(std::fs::read_to_string(file)?));
-    match loaded {
-        Ok(Loaded::Run(config, _)) => Ok(config),
-        Ok(Loaded::Help | Loaded::Version) | Err(_) => Err(io::Error::other(REFUSED)),
-    }
+    // The reason may quote a secret from the file.
+    config::from_text(&std::fs::read_to_string(file)?).map_err(|_reason| io::Error::other(REFUSED))
 }
 
 fn check_content(file: &Path, is_valid: impl FnOnce() -> bool) -> io::Result<()> {
