@@ -78,8 +78,8 @@ impl archive::Member for View<'_> {
     }
 
     /// Runs with an archive have no member whose data differs.
-    fn standing_of(&self, _: u64) -> archive::Standing {
-        archive::Standing::Sound
+    fn condition_of(&self, _: u64) -> archive::MemberCondition {
+        archive::MemberCondition::Sound
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {

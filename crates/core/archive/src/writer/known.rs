@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Member, Now, Standing};
+use super::{Member, MemberCondition, Now};
 use crate::format::{Manifest, PieceHeader, Position};
 use crate::time::Time;
 
@@ -135,10 +135,10 @@ impl KnownArchive {
         if self.repair.take().is_some_and(|(id, time)| id == snapshot.author_id && snapshot.clock_us <= time.0) {
             self.doubt = Some((snapshot.number, Doubt::AuthorDiffers));
         }
-        match member.standing_of(snapshot.author_id) {
-            Standing::Differs => self.doubt = Some((snapshot.number, Doubt::AuthorDiffers)),
-            Standing::Removed => self.doubt = Some((snapshot.number, Doubt::AuthorRemoved)),
-            Standing::Sound => {}
+        match member.condition_of(snapshot.author_id) {
+            MemberCondition::Differs => self.doubt = Some((snapshot.number, Doubt::AuthorDiffers)),
+            MemberCondition::Removed => self.doubt = Some((snapshot.number, Doubt::AuthorRemoved)),
+            MemberCondition::Sound => {}
         }
     }
 

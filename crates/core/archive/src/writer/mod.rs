@@ -57,7 +57,7 @@ pub trait Member {
     fn is_leader(&self) -> bool;
     /// Whether the cluster has or had another member.
     fn has_had_others(&self) -> bool;
-    fn standing_of(&self, member_id: u64) -> Standing;
+    fn condition_of(&self, member_id: u64) -> MemberCondition;
     /// The database at a recent entry; `None` if the writer has to ask again.
     fn snapshot(&mut self) -> Option<SnapshotSource>;
     /// Bytes that nobody can predict.
@@ -66,7 +66,7 @@ pub trait Member {
 
 /// What this member knows of a member, which may be itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum MemberCondition {
     /// Nothing is known against it.
     Sound,
     /// Its data differs from that of other members, and is not known to be right.
@@ -325,7 +325,7 @@ impl Context {
     }
 
     fn is_sound(&self, member: &dyn Member) -> bool {
-        member.standing_of(self.options.member_id) == Standing::Sound
+        member.condition_of(self.options.member_id) == MemberCondition::Sound
     }
 
     /// A member that differs has the right log, but can't begin a chain.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use archive::retention::Policy;
 use archive::store::{Listed, Store, StoreError};
 use archive::{
-    Archive, EarlierTimes, Marks, Member, Notice, Now, Standing, Target, Time, Workspace, Writer, WriterOptions,
+    Archive, EarlierTimes, Marks, Member, MemberCondition, Notice, Now, Target, Time, Workspace, Writer, WriterOptions,
 };
 use bytes::Bytes;
 use disk::{Disk, MemDisk};
@@ -72,7 +72,7 @@ pub struct Cluster {
     /// Of the next keys.
     pub prefix: &'static str,
     /// Of the member that has created the first archiver. All others are sound.
-    pub first_standing: Standing,
+    pub first_condition: MemberCondition,
     disk: Arc<dyn Disk>,
     wal: Wal,
     state: State,
@@ -87,7 +87,7 @@ pub struct Archiver {
 struct TestMember<'a> {
     state: &'a mut State,
     is_leader: bool,
-    first_standing: Standing,
+    first_condition: MemberCondition,
 }
 
 impl Member for TestMember<'_> {
@@ -103,8 +103,8 @@ impl Member for TestMember<'_> {
         false
     }
 
-    fn standing_of(&self, member_id: u64) -> Standing {
-        if member_id == 1 { self.first_standing } else { Standing::Sound }
+    fn condition_of(&self, member_id: u64) -> MemberCondition {
+        if member_id == 1 { self.first_condition } else { MemberCondition::Sound }
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
@@ -126,7 +126,7 @@ impl Cluster {
         Cluster {
             store: Arc::default(),
             prefix: "key",
-            first_standing: Standing::Sound,
+            first_condition: MemberCondition::Sound,
             now: Now { monotonic: Duration::ZERO, wall: START },
             wal: Wal::create(disk.clone(), Path::new("/wal"), 1, CLUSTER_ID, options).unwrap(),
             state: State::open(StateOptions::new(disk.clone(), "/db", 1)).unwrap(),
@@ -188,7 +188,7 @@ impl Cluster {
             let mut member = TestMember {
                 state: &mut self.state,
                 is_leader: archiver.is_leader,
-                first_standing: self.first_standing,
+                first_condition: self.first_condition,
             };
             let pause = archiver.writer.step(&mut member, self.now);
             self.now.monotonic += pause;
@@ -199,7 +199,7 @@ impl Cluster {
 
     pub fn flush(&mut self, archiver: &mut Archiver) {
         let mut member =
-            TestMember { state: &mut self.state, is_leader: archiver.is_leader, first_standing: self.first_standing };
+            TestMember { state: &mut self.state, is_leader: archiver.is_leader, first_condition: self.first_condition };
         archiver.writer.flush(&mut member, self.now).unwrap();
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use archive::{CLOCK_LEAD_MAX, Error, Notice, Standing, Target};
+use archive::{CLOCK_LEAD_MAX, Error, MemberCondition, Notice, Target};
 
 use crate::common::{CLUSTER_ID, Cluster};
 
@@ -58,23 +58,26 @@ fn a_follower_takes_over_from_a_silent_writer_which_then_stands_by() {
 
 #[test]
 fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
-    for standing in [Standing::Differs, Standing::Removed, Standing::Sound] {
-        let is_doubted = standing != Standing::Sound;
+    for condition in [MemberCondition::Differs, MemberCondition::Removed, MemberCondition::Sound] {
+        let is_doubted = condition != MemberCondition::Sound;
         let (mut cluster, mut author) = Cluster::archived();
         let mut successor = cluster.archiver(CLUSTER_ID);
-        cluster.first_standing = standing;
-        assert_eq!(cluster.run(&mut author, 2), [], "{standing:?}");
+        cluster.first_condition = condition;
+        assert_eq!(cluster.run(&mut author, 2), [], "{condition:?}");
         let status = author.writer.status();
-        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, standing == Standing::Differs));
+        assert_eq!(
+            (status.is_restorable, status.error.is_some()),
+            (!is_doubted, condition == MemberCondition::Differs)
+        );
         cluster.put(1);
         cluster.run(&mut successor, 1);
         // A repair of the author doesn't mend its snapshot.
-        cluster.first_standing = Standing::Sound;
+        cluster.first_condition = MemberCondition::Sound;
         successor.is_leader = true;
         cluster.run(&mut successor, 60);
         let status = successor.writer.status();
         assert_eq!((status.is_restorable, status.error), (true, None));
-        assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{standing:?}");
+        assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{condition:?}");
     }
 }
 
@@ -82,7 +85,7 @@ fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
 fn a_sound_follower_takes_over_from_an_author_that_differs_and_goes_on_writing() {
     let (mut cluster, mut author) = Cluster::archived();
     let mut follower = cluster.archiver(CLUSTER_ID);
-    (cluster.first_standing, author.is_leader) = (Standing::Differs, false);
+    (cluster.first_condition, author.is_leader) = (MemberCondition::Differs, false);
     for _ in 0..10 {
         cluster.put(1);
         cluster.run(&mut author, 4);
@@ -95,7 +98,7 @@ fn a_sound_follower_takes_over_from_an_author_that_differs_and_goes_on_writing()
 #[test]
 fn a_member_that_differs_does_not_claim_an_archive_that_it_cannot_begin() {
     let mut cluster = Cluster::new();
-    cluster.first_standing = Standing::Differs;
+    cluster.first_condition = MemberCondition::Differs;
     let mut leader = cluster.archiver(CLUSTER_ID);
     cluster.put(1);
     assert_eq!(cluster.run(&mut leader, 90), []);

@@ -13,7 +13,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::time::{Duration, Instant, SystemTime};
 
 use archive::store::Store;
-use archive::{Key, Marks, Now, Standing, TimesFile, Writer, WriterOptions};
+use archive::{Key, Marks, MemberCondition, Now, TimesFile, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::loops::ApplierMessage;
 use node::{Role, Ticket};
@@ -258,13 +258,13 @@ impl archive::Member for Host {
         self.shared.published.reader.view().members().has_had_several()
     }
 
-    fn standing_of(&self, member_id: u64) -> Standing {
+    fn condition_of(&self, member_id: u64) -> MemberCondition {
         if self.shared.published.reader.view().members().is_removed(member_id) {
-            Standing::Removed
+            MemberCondition::Removed
         } else if self.shared.gauges.differs(member_id) {
-            Standing::Differs
+            MemberCondition::Differs
         } else {
-            Standing::Sound
+            MemberCondition::Sound
         }
     }
 
