@@ -1,4 +1,4 @@
-//! Keys and values in files, for `etcdctl export` and `import` and for the console (docs/configuration.md). The crate
+//! Keys and values in files, for `etcdctl export` and `import` and for the console (docs/import-export.md). The crate
 //! knows no cluster.
 //!
 //! What a writer writes is read back byte for byte. Values are never interpreted: `no`, `010` and `1e3` are text.

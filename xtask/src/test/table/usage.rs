@@ -32,7 +32,7 @@ pub fn users() -> Vec<Suite> {
             .short(
                 Shared,
                 "tests/pages/run --ours {checked} README.md \\
-                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,configuration}.md",
+                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,import-export}.md",
             ),
         suite(
             "services",

@@ -1,4 +1,4 @@
-// Keys in a file of JSON, exactly as `etcdctl export` writes it and `etcdctl import` reads it (docs/configuration.md).
+// Keys in a file of JSON, exactly as `etcdctl export` writes it and `etcdctl import` reads it (docs/import-export.md).
 // The page does this itself, because such a file may be larger than a request.
 
 import { escaped, fromBase64, fromText, toBase64, toText } from "./bytes.js";
