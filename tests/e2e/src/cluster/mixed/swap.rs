@@ -1,4 +1,4 @@
-//! Replaces the program of each member on its data directory, one by one and the leader last, as docs/operating.md
+//! Replaces the program of each member on its data directory, one by one and the leader last, as docs/replace-etcd.md
 //! describes.
 
 use super::{MixedCluster, Program};
