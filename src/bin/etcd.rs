@@ -1,8 +1,8 @@
 //! The server.
 
 #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
-#[path = "../../packaging/one_piece.rs"]
-mod one_piece;
+#[path = "../../packaging/link_static.rs"]
+mod link_static;
 
 use std::process::ExitCode;
 
@@ -12,7 +12,7 @@ static ALLOCATOR: profile::heap::ProfiledAllocator = profile::heap::ProfiledAllo
 
 fn main() -> ExitCode {
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
-    one_piece::begin();
+    link_static::begin();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     commands::main()
 }

@@ -1,15 +1,15 @@
 //! The command-line client of etcd clusters.
 
 #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
-#[path = "../../packaging/one_piece.rs"]
-mod one_piece;
+#[path = "../../packaging/link_static.rs"]
+mod link_static;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     cli::signals::terminate_as_pid_1();
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
-    one_piece::begin();
+    link_static::begin();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     if let Err(refusal) = cli::secrets::check_process("ETCDCTL_") {
         return cli::report(Err(cli::exit::Exit::error(refusal)));

@@ -1,4 +1,4 @@
-//! Workarounds for linking the GNU C library statically. Only static builds (`packaging/one-piece`) include this
+//! Workarounds for linking the GNU C library statically. Only static builds (`packaging/link-static`) include this
 //! module.
 
 #![expect(unsafe_code, reason = "both workarounds use the C library directly")]
