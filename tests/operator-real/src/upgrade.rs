@@ -28,10 +28,10 @@ pub fn run(options: &Options) -> Result<bool, BoxError> {
         // The new members have another --cluster-size, so that a forgotten size would show.
         let before = format!("dns 1,2,3; bootstrap previous 1,2,3; settle; wait 3000; {setting}; cluster-size 5");
         let verdict = run_and_report(options, title, &parse_actions(&format!("{before}; {steps}"))?)?;
-        let has_happened = |event: &&str| verdict.counts.contains_key(*event);
+        let is_set = |event: &&str| verdict.counts.contains_key(*event);
         let expected = EVENTS_EXPECTED.iter().chain(own_events).copied();
-        let missing: Vec<&str> = expected.filter(|event| !has_happened(event)).collect();
-        let unwanted: Vec<&str> = EVENTS_FORBIDDEN.into_iter().filter(has_happened).collect();
+        let missing: Vec<&str> = expected.filter(|event| !is_set(event)).collect();
+        let unwanted: Vec<&str> = EVENTS_FORBIDDEN.into_iter().filter(is_set).collect();
         let events_are_right = missing.is_empty() && unwanted.is_empty();
         if !events_are_right {
             println!("FAILED {title}: it lacks the events {missing:?}, and has {unwanted:?}\n{}", verdict.trace);

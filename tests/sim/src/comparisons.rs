@@ -60,7 +60,7 @@ struct Survey {
 
 impl Survey {
     fn situation<'a>(&'a self, own: &'a IntegrityFacts) -> Situation<'a> {
-        Situation { own, members: &self.members, others: &self.others, factless_ids: &[] }
+        Situation { own, members: &self.members, others: &self.others, ids_without_facts: &[] }
     }
 }
 

@@ -46,7 +46,7 @@ impl Simulation {
             Some((*id, Some(report)))
         };
         let of_candidates = check.candidates.iter().filter_map(report).collect();
-        let of_suspects = check.living_suspects(&of_candidates).iter().filter_map(report).collect();
+        let of_suspects = check.reachable_suspects(&of_candidates).iter().filter_map(report).collect();
         self.handle(member, Event::LinksChecked(Box::new(LinkReports { check, of_candidates, of_suspects })));
     }
 

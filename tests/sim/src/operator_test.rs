@@ -29,9 +29,9 @@ pub fn run(seeds: Range<u64>, given: Option<Vec<Action>>) -> ExitCode {
         println!("seed {seed}: FAILED: {failure}");
         if given.is_none() && failed.len() < SHRUNK_FAILURES_MAX {
             actions.truncate(report.actions_begun);
-            let fails_alike =
+            let has_same_failure_reason =
                 |part: &[Action]| run_actions(seed, part).failure.is_some_and(|it| it.check == failure.check);
-            let short = format_actions(&shrink(actions, SHRINK_TRIES_MAX, fails_alike));
+            let short = format_actions(&shrink(actions, SHRINK_TRIES_MAX, has_same_failure_reason));
             println!("  replay: cargo run -p sim -- --operator --seed {seed} --actions '{short}'");
         }
         failed.push(seed);

@@ -17,7 +17,7 @@ mod write;
 
 pub use folder::{FolderWriter, inherit_access};
 pub use format::Format;
-pub use guard::{Doubt, Guard, lacks_separator};
+pub use guard::{Concern, Guard, lacks_separator};
 pub use lists::Lists;
 pub use read::{Gaps, Source};
 pub use sorted::{Sorted, Sorter};

@@ -311,10 +311,12 @@ fn likely_slips_are_found() {
                 Ok(())
             })
             .unwrap();
-        let found =
-            guard.prefix_doubt().map(|text| Doubt { text, is_grave: true }).or_else(|| guard.content_doubt(&gaps));
+        let found = guard
+            .prefix_concern()
+            .map(|text| Concern { text, is_fatal: true })
+            .or_else(|| guard.content_concern(&gaps));
         found.map_or(String::new(), |found| {
-            format!("{} {}", if found.is_grave { "refused" } else { "warned" }, found.text)
+            format!("{} {}", if found.is_fatal { "refused" } else { "warned" }, found.text)
         })
     };
     let leased = r#"{"kvs":[{"key":"YQ==","value":"Yg==","lease":7},{"key":"Yg==","lease":0}]}"#;

@@ -99,12 +99,12 @@ impl TimesFile {
                 file.write_all_at((MAGIC.len() + count * RECORD_BYTES) as u64, &record.encode())?;
                 (file, count + 1)
             }
-            None => (self.write_anew()?, self.records.len()),
+            None => (self.rewrite_file()?, self.records.len()),
         });
         Ok(())
     }
 
-    fn write_anew(&self) -> io::Result<Arc<dyn File>> {
+    fn rewrite_file(&self) -> io::Result<Arc<dyn File>> {
         let records = self.records.iter().flat_map(|record| record.encode());
         let bytes: Vec<u8> = MAGIC.iter().copied().chain(records).collect();
         let temporary = self.path.with_extension("tmp");

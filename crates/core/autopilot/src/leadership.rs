@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::{Decision, Options, Seen, Step, seconds};
+use crate::{Decision, MemberView, Options, Step, seconds};
 
 /// A leader hands over if its syncs take so many times as long as those of the others.
 const SLOW_FACTOR: u32 = 5;
@@ -14,7 +14,7 @@ const SYNC_MIN: Duration = Duration::from_micros(200);
 
 pub(crate) struct Leadership<'a> {
     pub options: &'a Options,
-    pub members: &'a [Seen],
+    pub members: &'a [MemberView],
     /// The time until the next hand-over is allowed.
     pub wait: Duration,
 }
@@ -23,7 +23,7 @@ impl Leadership<'_> {
     /// Adds to `notes` what is not due yet, or can't be done.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
         let leader = self.members.iter().find(|member| member.is_leader)?;
-        let is_able = |voter: &&Seen| !voter.is_leader && voter.healthy_for.is_some() && self.reaches_all(voter);
+        let is_able = |voter: &&MemberView| !voter.is_leader && voter.healthy_for.is_some() && self.reaches_all(voter);
         let healthy = || self.eligible().filter(is_able);
         let quick = || healthy().filter(|voter| !self.is_slow(voter, DOUBTFUL_FACTOR));
         if leader.priority == Some(0) {
@@ -37,7 +37,7 @@ impl Leadership<'_> {
             let target = best(quick().filter(|voter| is_slower(leader, voter, DOUBTFUL_FACTOR)))?;
             (target, format!("its syncs take {:.1?}, and those of {} {:.1?}", target.sync?, leader.name, leader.sync?))
         } else {
-            let is_preferred = |voter: &&Seen| voter.priority > leader.priority;
+            let is_preferred = |voter: &&MemberView| voter.priority > leader.priority;
             let slow = healthy().filter(is_preferred).filter(|voter| self.is_slow(voter, DOUBTFUL_FACTOR));
             notes.extend(slow.map(|voter| format!("{} has a higher priority, but its disk is slow.", voter.name)));
             let target = best(quick().filter(is_preferred))?;
@@ -51,32 +51,32 @@ impl Leadership<'_> {
         None
     }
 
-    fn eligible(&self) -> impl Iterator<Item = &Seen> {
+    fn eligible(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter().filter(|member| !member.is_learner && member.priority > Some(0))
     }
 
     /// Under a leader that lacks a link, the member at its other end would be cut off.
-    fn reaches_all(&self, voter: &Seen) -> bool {
+    fn reaches_all(&self, voter: &MemberView) -> bool {
         let reaches = |id: &u64| !voter.disconnected.contains(id) && !voter.doubtful_links.contains(id);
         self.members.iter().all(|other| other.is_learner || !other.is_heard || reaches(&other.id))
     }
 
     /// Whether it is slower than at least half of the others that could lead.
-    fn is_slow(&self, voter: &Seen, factor: u32) -> bool {
+    fn is_slow(&self, voter: &MemberView, factor: u32) -> bool {
         let others = || self.eligible().filter(|other| other.id != voter.id && other.sync.is_some());
         let quicker = others().filter(|other| is_slower(voter, other, factor)).count();
         quicker > 0 && 2 * quicker >= others().count()
     }
 }
 
-fn is_slower(one: &Seen, other: &Seen, factor: u32) -> bool {
+fn is_slower(one: &MemberView, other: &MemberView, factor: u32) -> bool {
     one.sync.zip(other.sync).is_some_and(|(one, other)| one > other.max(SYNC_MIN).saturating_mul(factor))
 }
 
-fn best<'a>(voters: impl Iterator<Item = &'a Seen>) -> Option<&'a Seen> {
+fn best<'a>(voters: impl Iterator<Item = &'a MemberView>) -> Option<&'a MemberView> {
     voters.max_by_key(|voter| (voter.priority, voter.healthy_for, Reverse(voter.id)))
 }
 
-fn hand_over(target: &Seen, why: &str) -> Decision {
+fn hand_over(target: &MemberView, why: &str) -> Decision {
     Decision { step: Step::MoveLeader(target.id), reason: format!("Hands the leadership to {}: {why}.", target.name) }
 }

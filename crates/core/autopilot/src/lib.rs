@@ -2,15 +2,15 @@
 //! passes in what it has seen, and carries out at most one [`Step`] of each round.
 //!
 //! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone,
-//! and `brake` holds back a step that repeats. `stored` has the settings, `comparison` judges differing member lists, and
+//! and `retry_limiter` holds back a step that repeats. `stored` has the settings, `comparison` judges differing member lists, and
 //! [`readiness`] says what a cluster can do without.
 
-mod brake;
 pub mod comparison;
 mod leadership;
 pub mod links;
 mod membership;
 pub mod readiness;
+mod retry_limiter;
 mod round;
 pub mod stored;
 mod syncs;
@@ -90,7 +90,7 @@ pub struct Decision {
 
 /// A member as a round sees it.
 #[derive(Clone, Debug)]
-struct Seen {
+struct MemberView {
     id: u64,
     name: String,
     is_leader: bool,
@@ -115,7 +115,7 @@ struct Seen {
     sync: Option<Duration>,
 }
 
-impl Seen {
+impl MemberView {
     fn readiness(&self) -> MemberReadiness {
         let member = Member { id: self.id, name: self.name.clone(), is_learner: self.is_learner, ..Member::default() };
         MemberReadiness {

@@ -43,7 +43,7 @@ fn reaches(report: &MemberReport, id: u64) -> bool {
 
 impl LinkCheck {
     /// The suspects that a candidate reaches. The others are probably down.
-    pub fn living_suspects(&self, of_candidates: &Reports) -> Vec<u64> {
+    pub fn reachable_suspects(&self, of_candidates: &Reports) -> Vec<u64> {
         let is_reached = |id: &u64| of_candidates.values().flatten().any(|report| reaches(report, *id));
         self.suspects.iter().copied().filter(is_reached).collect()
     }
@@ -53,7 +53,7 @@ impl LinkReports {
     /// The voter that should lead, and the members that need this. `suspects` are those that the leader suspects now.
     pub fn successor(&self, suspects: &[u64], is_able: impl Fn(u64) -> bool) -> Option<(u64, Vec<u64>)> {
         let LinkCheck { leader, candidates, .. } = &self.check;
-        let living = self.check.living_suspects(&self.of_candidates);
+        let living = self.check.reachable_suspects(&self.of_candidates);
         let is_cut_off = |id: &u64| match self.of_suspects.get(id) {
             None => true,
             Some(None) => false,

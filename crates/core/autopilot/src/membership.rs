@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use proto::reports::MemberReadiness;
 
-use crate::{Decision, Options, Seen, Step, rank, readiness, seconds};
+use crate::{Decision, MemberView, Options, Step, rank, readiness, seconds};
 
 pub(crate) struct Membership<'a> {
     pub options: &'a Options,
-    pub members: &'a [Seen],
+    pub members: &'a [MemberView],
     pub size: Option<usize>,
     /// Whether an operator has asked for this size while all present voters were voters.
     pub may_shrink: bool,
@@ -23,7 +23,7 @@ impl Membership<'_> {
     /// Adds to `notes` what is not due yet, or can't be done.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
         // This leader commits with all healthy voters, whatever links they lack among themselves.
-        let under_leader = |member: &Seen| MemberReadiness { disconnected: Vec::new(), ..member.readiness() };
+        let under_leader = |member: &MemberView| MemberReadiness { disconnected: Vec::new(), ..member.readiness() };
         if readiness::failures_tolerated(&Vec::from_iter(self.members.iter().map(under_leader))).is_none() {
             notes.push("Changes no member while the healthy voters are no majority.".to_owned());
             return None;
@@ -35,25 +35,26 @@ impl Membership<'_> {
         of_voters.or_else(|| self.remove_learner(notes))
     }
 
-    fn voters(&self) -> impl Iterator<Item = &Seen> + Clone {
+    fn voters(&self) -> impl Iterator<Item = &MemberView> + Clone {
         self.members.iter().filter(|member| !member.is_learner)
     }
 
-    fn spares(&self) -> impl Iterator<Item = &Seen> {
+    fn spares(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter().filter(|member| member.is_learner && !member.stays_learner)
     }
 
-    fn is_dead(&self, member: &Seen) -> bool {
+    fn is_dead(&self, member: &MemberView) -> bool {
         member.silent_for >= self.options.dead_after
     }
 
-    fn until_dead(&self, member: &Seen) -> String {
+    fn until_dead(&self, member: &MemberView) -> String {
         seconds(self.options.dead_after.saturating_sub(member.silent_for))
     }
 
     /// Two voters without a connection can't elect a leader together, so they should not both stay.
-    fn lacks_link(&self, voter: &Seen) -> bool {
-        let is_cut = |other: &Seen| voter.disconnected.contains(&other.id) || other.disconnected.contains(&voter.id);
+    fn lacks_link(&self, voter: &MemberView) -> bool {
+        let is_cut =
+            |other: &MemberView| voter.disconnected.contains(&other.id) || other.disconnected.contains(&voter.id);
         self.voters().any(|other| other.healthy_for.is_some() && is_cut(other))
     }
 
@@ -79,7 +80,8 @@ impl Membership<'_> {
             notes.push(format!("Will remove {name} in {}{condition}: {why}.", seconds(left)));
             return None;
         }
-        if let Err(refusal) = readiness::can_remove(&Vec::from_iter(self.members.iter().map(Seen::readiness)), voter.id)
+        if let Err(refusal) =
+            readiness::can_remove(&Vec::from_iter(self.members.iter().map(MemberView::readiness)), voter.id)
         {
             notes.push(format!("{refusal}."));
             return None;
@@ -96,7 +98,7 @@ impl Membership<'_> {
         let healthy = self.spares().filter_map(|spare| Some((spare, spare.healthy_for?)));
         let best = healthy.max_by_key(|(_, healthy_for)| *healthy_for);
         let silent = self.voters().filter(|voter| !voter.silent_for.is_zero());
-        notes.extend(silent.map(|voter| self.prospect(voter, best.map(|(spare, _)| spare))));
+        notes.extend(silent.map(|voter| self.describe_silent_voter(voter, best.map(|(spare, _)| spare))));
         let why = match self.size {
             Some(size) if living >= size => {
                 notes.extend(best.map(|(spare, _)| format!("Keeps {} as a spare.", spare.name)));
@@ -131,7 +133,7 @@ impl Membership<'_> {
     }
 
     /// What becomes of a silent voter.
-    fn prospect(&self, voter: &Seen, spare: Option<&Seen>) -> String {
+    fn describe_silent_voter(&self, voter: &MemberView, spare: Option<&MemberView>) -> String {
         let state = format!("{} has been silent for {}.", voter.name, seconds(voter.silent_for));
         let warning = site_warning(voter);
         match spare {
@@ -158,7 +160,7 @@ impl Membership<'_> {
 }
 
 /// The autopilot knows no sites. With a spare's vote in place of an arbiter's, one site may have the majority.
-fn site_warning(voter: &Seen) -> String {
+fn site_warning(voter: &MemberView) -> String {
     if !voter.is_arbiter {
         return String::new();
     }

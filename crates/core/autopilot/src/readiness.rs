@@ -24,7 +24,7 @@ pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
 pub fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
     let verdict = can_lose(members, id)?;
     let row = find(members, id)?;
-    match why_gone_for_good(members, row) {
+    match restart_obstacle(members, row) {
         Some(why) => Err(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row))),
         None => Ok(verdict),
     }
@@ -41,7 +41,7 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
 
 /// Whether all voters are ready, and can be restarted in turn. One or two voters never go on during a restart, so they only
 /// need to come back.
-pub fn can_restart_in_turn(members: &[MemberReadiness]) -> Result<(), String> {
+pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
     let voters = || members.iter().filter(|row| is_voter(row));
     let unready =
         voters().filter(|row| !is_ready(row)).map(|row| format!("{} is not ready: {}", name_in(row), row.error));
@@ -50,7 +50,7 @@ pub fn can_restart_in_turn(members: &[MemberReadiness]) -> Result<(), String> {
         return Err(unready.join("; "));
     }
     let has_margin = voters().count() > majority(voters().count());
-    voters().try_for_each(|row| match why_gone_for_good(members, row) {
+    voters().try_for_each(|row| match restart_obstacle(members, row) {
         Some(why) => Err(format!("{} cannot stop: {why}", name_in(row))),
         None if has_margin => can_lose(members, id_of(row)).map(drop),
         None => Ok(()),
@@ -107,7 +107,7 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
 
 /// A member that works over old connections can't make new ones after a restart. One that has failed already loses nothing
 /// by that, and the restart may be its remedy.
-fn why_gone_for_good(members: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
+fn restart_obstacle(members: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
     if !row.start_obstacle.is_empty() {
         return Some(row.start_obstacle.clone());
     }
@@ -208,9 +208,9 @@ mod tests {
         assert_eq!([1, 2].map(|id| can_stop(&five, id).is_ok()), [false, true], "m4 may have the shortest log");
         let can_stay = |kept: [u64; 2]| can_stay(&five, |member| kept.contains(&member.id)).is_ok();
         assert_eq!([[1, 2], [2, 3], [1, 5]].map(can_stay), [true, false, false]);
-        assert_eq!(can_restart_in_turn(&three), Err(refusal.to_owned()));
+        assert_eq!(can_restart_one_by_one(&three), Err(refusal.to_owned()));
         assert_eq!(
-            [1, 2, 5].map(|voters| can_restart_in_turn(&rows(voters, &[], &[(2, 3)]))),
+            [1, 2, 5].map(|voters| can_restart_one_by_one(&rows(voters, &[], &[(2, 3)]))),
             [Ok(()), Ok(()), Ok(())]
         );
     }
@@ -248,7 +248,7 @@ mod tests {
         let refusal = "m1 cannot stop: the cluster could do without it, but it lacks a file";
         assert_eq!(can_stop(&blocked, 1), Err(refusal.to_owned()));
         assert!(can_stop(&blocked, 2).is_ok() && can_lose(&blocked, 1).is_ok());
-        assert_eq!(can_restart_in_turn(&blocked), Err("m1 cannot stop: it lacks a file".to_owned()));
+        assert_eq!(can_restart_one_by_one(&blocked), Err("m1 cannot stop: it lacks a file".to_owned()));
         let isolated = |down: &[u64]| can_stop(&rows(3, down, &[(1, 2), (1, 3)]), 1).is_ok();
         assert_eq!([isolated(&[]), isolated(&[1])], [false, true]);
         assert!(

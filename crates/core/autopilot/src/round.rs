@@ -7,12 +7,12 @@ use std::time::Duration;
 use proto::etcdserverpb::Member;
 use proto::reports::{AutopilotStatusResponse, MemberHealth, MemberReport};
 
-use crate::brake::{Brake, Held};
 use crate::leadership::Leadership;
 use crate::membership::Membership;
+use crate::retry_limiter::{Held, RetryLimiter};
 use crate::stored::Stored;
 use crate::syncs::Syncs;
-use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, Vacancy, disconnected, name_of};
+use crate::{DEFAULT_PRIORITY, Decision, MemberView, Options, Step, Vacancy, disconnected, name_of};
 
 const DEAD: &str = "dead";
 const SILENT: &str = "silent";
@@ -84,7 +84,7 @@ pub struct Autopilot {
     after_own_handover: Duration,
     after_any_handover: Duration,
     status: AutopilotStatusResponse,
-    brake: Brake,
+    retry_limiter: RetryLimiter,
     /// What the brake has stopped in the last round.
     stopped_steps: Vec<String>,
     steps_taken: u64,
@@ -123,7 +123,7 @@ impl Autopilot {
         self.note_reports(raft, inputs);
         self.vacancy.note(raft.members, now);
         let period = self.period.take().filter(|period| period.lasts(term, leader, now));
-        self.release_brake(raft, inputs, period.is_none());
+        self.reset_retry_limits(raft, inputs, period.is_none());
         self.silences.retain(|id, silence| !inputs.reports.contains_key(id) && now <= silence.noted_at + GAP_MAX);
         let mut period = period.unwrap_or_else(|| {
             let known_since = self.silences.iter().map(|(id, silence)| (*id, silence.since)).collect();
@@ -134,14 +134,14 @@ impl Autopilot {
             self.lead(options, raft, inputs, &mut period)
         } else {
             let decision = self.follow(options, raft, inputs).filter(|_| now >= period.began + options.stable_after);
-            self.unless_held(decision, now, &mut Vec::new())
+            self.apply_retry_limit(decision, now, &mut Vec::new())
         };
         self.period = Some(Period { last_round: now, due_index: committed, ..period });
         if matches!(decision, Some(Decision { step: Step::MoveLeader(_), .. })) {
             self.note_handover(now);
         }
         if let Some(Decision { step, .. }) = decision {
-            self.brake.note_taken(step, now);
+            self.retry_limiter.note_taken(step, now);
             self.steps_taken += 1;
         }
         decision
@@ -156,10 +156,10 @@ impl Autopilot {
         &self.stopped_steps
     }
 
-    fn release_brake(&mut self, raft: &RaftView<'_>, inputs: &Inputs, is_new_period: bool) {
+    fn reset_retry_limits(&mut self, raft: &RaftView<'_>, inputs: &Inputs, is_new_period: bool) {
         self.stopped_steps.clear();
         let is_paused = inputs.stored.as_ref().is_ok_and(|stored| stored.is_paused);
-        self.brake.forget(|step| match step {
+        self.retry_limiter.forget(|step| match step {
             _ if is_paused => true,
             Step::MoveLeader(target) => target == raft.leader,
             // The change may only have been lost with the leadership.
@@ -169,8 +169,13 @@ impl Autopilot {
         });
     }
 
-    fn unless_held(&mut self, decision: Option<Decision>, now: Duration, notes: &mut Vec<String>) -> Option<Decision> {
-        match self.brake.holds(decision.as_ref()?, now) {
+    fn apply_retry_limit(
+        &mut self,
+        decision: Option<Decision>,
+        now: Duration,
+        notes: &mut Vec<String>,
+    ) -> Option<Decision> {
+        match self.retry_limiter.holds(decision.as_ref()?, now) {
             None => return decision,
             Some(Held::Waits(note)) => notes.push(note),
             Some(Held::Stopped(note)) => {
@@ -247,7 +252,7 @@ impl Autopilot {
     ) -> Option<Decision> {
         period.known_since.retain(|id, _| raft.has_member(*id));
         period.healthy_since.retain(|id, _| raft.has_member(*id));
-        let members: Vec<Seen> =
+        let members: Vec<MemberView> =
             raft.members.iter().map(|member| self.see(member, options, raft, inputs, period)).collect();
         let Stored { size, is_paused, shrinks_from, .. } = inputs.stored.clone().unwrap_or_default();
         let has_surplus = size.is_some_and(|size| members.iter().filter(|member| !member.is_learner).count() > size);
@@ -257,19 +262,19 @@ impl Autopilot {
         let mut notes = Vec::new();
         let wait = self.after_any_handover.saturating_sub(raft.now);
         let handover = Leadership { options, members: &members, wait }.decide(&mut notes);
-        let mut decision = self.unless_held(handover, raft.now, &mut notes);
+        let mut decision = self.apply_retry_limit(handover, raft.now, &mut notes);
         if decision.is_none() && options.is_enabled && inputs.stored.is_ok() {
             let may_shrink = members.iter().all(|member| member.is_learner || shrinks_from.contains(&member.id));
             let change = Membership { options, members: &members, size, may_shrink, surplus_for }.decide(&mut notes);
-            decision = self.unless_held(change, raft.now, &mut notes).or_else(|| {
+            decision = self.apply_retry_limit(change, raft.now, &mut notes).or_else(|| {
                 let lift = lift_no_space(options, raft, inputs, &mut notes);
-                self.unless_held(lift, raft.now, &mut notes)
+                self.apply_retry_limit(lift, raft.now, &mut notes)
             });
         }
         if !options.is_enabled && members.iter().any(|member| !member.silent_for.is_zero()) {
             notes.push("Replaces no member, since the leader runs without --autopilot.".to_owned());
         }
-        let may_run = |(member, seen): &(&Member, &Seen)| seen.silent_for.is_zero() || member.name.is_empty();
+        let may_run = |(member, seen): &(&Member, &MemberView)| seen.silent_for.is_zero() || member.name.is_empty();
         for (member, seen) in raft.members.iter().zip(&members).filter(may_run) {
             if !inputs.reports.contains_key(&member.id) {
                 notes.push(format!("{} does not answer at its peer URL {}.", seen.name, member.peer_urls.join(",")));
@@ -303,7 +308,7 @@ impl Autopilot {
         raft: &RaftView<'_>,
         inputs: &Inputs,
         period: &mut Period,
-    ) -> Seen {
+    ) -> MemberView {
         let (id, now, is_leader) = (member.id, raft.now, member.id == raft.own);
         let Contact { heard_at, matched } = raft.contacts.get(&id).copied().unwrap_or_default();
         if inputs.is_cut_off_only_from(raft.own, id) {
@@ -322,7 +327,7 @@ impl Autopilot {
             period.healthy_since.remove(&id);
             None
         };
-        Seen {
+        MemberView {
             id,
             name: name_of(member),
             is_leader,
@@ -340,12 +345,12 @@ impl Autopilot {
         }
     }
 
-    fn health(&self, member: &Seen, options: &Options, inputs: &Inputs) -> MemberHealth {
+    fn health(&self, member: &MemberView, options: &Options, inputs: &Inputs) -> MemberHealth {
         let role = match member {
-            Seen { is_leader: true, .. } => "leader",
-            Seen { stays_learner: true, .. } => "permanent learner",
-            Seen { is_learner: true, .. } => "learner",
-            Seen { .. } => "voter",
+            MemberView { is_leader: true, .. } => "leader",
+            MemberView { stays_learner: true, .. } => "permanent learner",
+            MemberView { is_learner: true, .. } => "learner",
+            MemberView { .. } => "voter",
         };
         let state = match member.healthy_for {
             Some(_) => "healthy",

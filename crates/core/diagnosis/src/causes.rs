@@ -43,7 +43,7 @@ pub(crate) fn fold(cluster: &Cluster<'_>, findings: Vec<Finding>) -> Vec<Finding
     let mut groups = Groups(findings.into_iter().map(|finding| (finding, Vec::new())).collect());
     for (kind, reach) in CAUSES {
         let affected: Vec<u64> = groups.of_kind(kind).map(|finding| finding.member_id).collect();
-        let is_everywhere = matches!(reach, Reach::Majority) && holds_up_all(cluster, &affected);
+        let is_everywhere = matches!(reach, Reach::Majority) && affects_all_members(cluster, &affected);
         let first_symptom = SYMPTOMS.iter().position(|symptom| *symptom == kind).map_or(0, |own| own + 1);
         groups.fold(kind, |cause, effect| {
             SYMPTOMS[first_symptom..].contains(&effect.kind.as_str())
@@ -55,22 +55,25 @@ pub(crate) fn fold(cluster: &Cluster<'_>, findings: Vec<Finding>) -> Vec<Finding
         effect.kind == "peer-certificate" && is_same_member(cause, effect) && certificates::breaks_links(cluster, cause)
     });
     groups.fold("two-clusters", |cause, effect| {
-        let both_are_displaced = [cause, effect].iter().all(|finding| cluster.is_displaced(finding.member_id));
+        let both_are_displaced =
+            [cause, effect].iter().all(|finding| cluster.is_url_taken_by_other_cluster(finding.member_id));
         effect.kind == "member-unreachable" && both_are_displaced
     });
     // One firewall or name server fails many connections in the same way.
     for kind in ["link-broken", "client-url-unusable", "endpoint-unreachable"] {
-        groups.fold(kind, fails_alike);
+        groups.fold(kind, has_same_failure_reason);
     }
     // A leader suggests that a majority runs, so the fault is on the way to it. A refusal comes from the machine itself.
     if cluster.leader.is_some() && cluster.voters_up() < cluster.majority() {
-        groups.fold("member-unreachable", |one, other| fails_alike(one, other) && !one.evidence.ends_with("refused"));
+        groups.fold("member-unreachable", |one, other| {
+            has_same_failure_reason(one, other) && !one.evidence.ends_with("refused")
+        });
     }
     groups.finish()
 }
 
 /// Whether a fault of these members reaches all others. The ID 0 stands for the cluster.
-fn holds_up_all(cluster: &Cluster<'_>, ids: &[u64]) -> bool {
+fn affects_all_members(cluster: &Cluster<'_>, ids: &[u64]) -> bool {
     let other_voters = cluster.members.iter().filter(|member| !member.is_learner && !ids.contains(&member.id));
     ids.iter().any(|id| *id == 0 || Some(*id) == cluster.leader) || other_voters.count() < cluster.majority()
 }
@@ -80,7 +83,7 @@ fn is_same_member(cause: &Finding, effect: &Finding) -> bool {
 }
 
 /// The evidence of a failed connection ends with its error, and the error ends with its reason, after the address.
-fn fails_alike(one: &Finding, other: &Finding) -> bool {
+fn has_same_failure_reason(one: &Finding, other: &Finding) -> bool {
     let has_same_reason = one.evidence.rsplit(": ").next() == other.evidence.rsplit(": ").next();
     one.kind == other.kind && has_same_reason && other.commands.is_empty()
 }

@@ -73,15 +73,15 @@ fn refused_handshakes(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Find
     let evidence = format!("TLS handshakes keep failing because of a certificate. {}", last_call(series));
     let remedy = "Give that client a valid certificate from a CA in --trusted-ca-file. After a \"remote error\", it is \
                   the client that refuses the member's certificate (docs/tls.md).";
-    is_pattern.then(|| series.tell(finding, &evidence, remedy))
+    is_pattern.then(|| series.complete_finding(finding, &evidence, remedy))
 }
 
 /// It is critical if the renewals wait in vain. One that is refused at once is the fault of its client, or of a cause that has
 /// its own finding.
 fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let recent = series.filter(|episode| episode.ended_ms_ago < WINDOW_MS)?;
-    let critical = have_lasted(recent.episodes().filter(|episode| episode.length_ms >= RENEWAL_WAIT_MS_MIN));
-    have_lasted(recent.episodes()).then(|| {
+    let critical = outlast_an_election(recent.episodes().filter(|episode| episode.length_ms >= RENEWAL_WAIT_MS_MIN));
+    outlast_an_election(recent.episodes()).then(|| {
         Finding {
             critical,
             ..warning("renewals-fail", format!("Renewals of leases fail at {}", recent.members(cluster)))
@@ -97,7 +97,7 @@ fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding>
 }
 
 /// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
-fn have_lasted<'a>(renewals: impl Iterator<Item = &'a Episode>) -> bool {
+fn outlast_an_election<'a>(renewals: impl Iterator<Item = &'a Episode>) -> bool {
     // The seconds in which one has waited or failed. A client with one renewal at a time fails only every few seconds.
     let waits = renewals.flat_map(|episode| {
         let seconds = (episode.length_ms / 1000).clamp(1, SECONDS_MIN as i64);
@@ -157,7 +157,7 @@ fn cut_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let evidence = format!("{} ended after {} without a message.", alike.count("watch stream"), span(median));
     let remedy =
         "Raise the idle timeout of the load balancer or proxy. Make the clients resume at their last revision.";
-    (is_pattern && has_repeated).then(|| alike.tell(finding, &evidence, remedy))
+    (is_pattern && has_repeated).then(|| alike.complete_finding(finding, &evidence, remedy))
 }
 
 /// A member may be behind the one that has told a client the revision, so the newest of all counts.
@@ -173,7 +173,7 @@ fn future_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> 
         format!("One has asked for revision {wanted}, but the cluster is at {revision}. That happens after a restore.");
     let remedy =
         "Restart these clients. Next time, restore with --bump-revision and --mark-compacted (docs/backup.md).";
-    Some(ahead.tell(finding, &evidence, remedy))
+    Some(ahead.complete_finding(finding, &evidence, remedy))
 }
 
 /// Each waiter waits for the key before its own, so different keys count the waiters.

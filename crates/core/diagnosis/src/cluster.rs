@@ -100,7 +100,7 @@ impl<'a> Cluster<'a> {
 
     pub fn voters_up(&self) -> usize {
         let voters = self.members.iter().filter(|member| !member.is_learner);
-        voters.filter(|voter| self.is_up(voter.id) && !self.is_mixed_up(voter.id)).count()
+        voters.filter(|voter| self.is_up(voter.id) && !self.has_wrong_responder(voter.id)).count()
     }
 
     pub fn majority(&self) -> usize {
@@ -139,12 +139,12 @@ impl<'a> Cluster<'a> {
     pub fn works(&self, id: u64) -> bool {
         let mut attempts = self.attempts(Request::Write).chain(self.attempts(Request::Read));
         self.is_up(id)
-            && !self.is_mixed_up(id)
+            && !self.has_wrong_responder(id)
             && attempts.all(|(tried, attempt)| tried != id || attempt.error.is_empty())
     }
 
     /// Whether something answers at its URL, but nobody has reached the member itself.
-    pub fn is_mixed_up(&self, id: u64) -> bool {
+    pub fn has_wrong_responder(&self, id: u64) -> bool {
         let has_told_status = self.reporting().any(|facts| facts.id == id);
         !has_told_status
             && self.links_to(id).next().is_some()
@@ -152,7 +152,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether only a member of another cluster answers at its peer URL.
-    pub fn is_displaced(&self, id: u64) -> bool {
+    pub fn is_url_taken_by_other_cluster(&self, id: u64) -> bool {
         !self.is_running(id) && self.links_to(id).any(|(_, link)| link.error.contains(OTHER_CLUSTER))
     }
 
@@ -172,7 +172,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether a command that needs a majority can work.
-    pub fn takes_changes(&self) -> bool {
+    pub fn can_commit(&self) -> bool {
         self.leader.is_some() && self.voters_working() >= self.majority()
     }
 

@@ -148,8 +148,8 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
 /// If this cluster works, and the machine of one of its members runs another one, that machine is the odd one. Its data may
 /// still be the newer, so the remedy keeps it.
 fn left_behind(cluster: &Cluster<'_>, evidence: &str) -> Option<Finding> {
-    let ids = || cluster.members.iter().map(|member| member.id).filter(|id| cluster.is_displaced(*id));
-    let first = ids().next().filter(|_| cluster.takes_changes())?;
+    let ids = || cluster.members.iter().map(|member| member.id).filter(|id| cluster.is_url_taken_by_other_cluster(*id));
+    let first = ids().next().filter(|_| cluster.can_commit())?;
     let names = cluster.names(ids());
     let finding = critical("two-clusters", format!("The data of another cluster is in use on {names}"))
         .because(format!("That happens to a machine that was off during a restore. {evidence}"))

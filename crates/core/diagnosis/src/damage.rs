@@ -94,7 +94,7 @@ pub(crate) fn agrees_with_majority(cluster: &Cluster<'_>, id: u64) -> bool {
 }
 
 /// Whether this member, or any member if `id` is 0, has just found its data equal to that of all others.
-pub(crate) fn is_cleared(cluster: &Cluster<'_>, id: u64) -> bool {
+pub(crate) fn is_confirmed_equal(cluster: &Cluster<'_>, id: u64) -> bool {
     let equals_all = |facts: &IntegrityFacts| facts.equal_ids.len() + 1 == cluster.members.len();
     all(cluster).all(integrity::is_fit) && all(cluster).any(|facts| (id == 0 || id == facts.id) && equals_all(facts))
 }

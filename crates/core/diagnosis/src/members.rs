@@ -78,7 +78,7 @@ fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
                 .remedy("If it doesn't catch up, check its disk, its CPU and the network to it."),
         );
     }
-    (member.is_learner && !is_meant_as_learner(cluster, id)).then(|| learner(cluster, id))
+    (member.is_learner && !is_intended_learner(cluster, id)).then(|| learner(cluster, id))
 }
 
 fn wanted_voters(cluster: &Cluster<'_>) -> Option<usize> {
@@ -86,7 +86,7 @@ fn wanted_voters(cluster: &Cluster<'_>) -> Option<usize> {
 }
 
 /// Whether it is a spare, a permanent learner, or on trial.
-fn is_meant_as_learner(cluster: &Cluster<'_>, id: u64) -> bool {
+fn is_intended_learner(cluster: &Cluster<'_>, id: u64) -> bool {
     let is_permanent = cluster.size().is_some_and(|size| size.permanent_learner_ids.contains(&id));
     let is_spare = wanted_voters(cluster).is_some_and(|wanted| cluster.voters() >= wanted);
     is_permanent || is_spare || is_on_trial(cluster, id)
@@ -103,7 +103,7 @@ fn learner(cluster: &Cluster<'_>, id: u64) -> Finding {
         .because("It runs, and is not behind.")
         .so("It doesn't help the cluster to survive a failure.");
     // With a vote, it may be needed for the majority at once.
-    if !cluster.takes_changes() || !cluster.works(id) || cluster.has_bad_link(id) || space::is_near_quota(cluster, id) {
+    if !cluster.can_commit() || !cluster.works(id) || cluster.has_bad_link(id) || space::is_near_quota(cluster, id) {
         return finding.remedy("Fix what the other findings name before you promote it.");
     }
     finding.remedy("Unless it is to stay a learner, promote it:").run(format!("etcdctl member promote {id:x}"))
@@ -146,7 +146,7 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
 
 fn margin(cluster: &Cluster<'_>) -> String {
     match cluster.failures_tolerated() {
-        _ if !cluster.takes_changes() => "The cluster lacks its vote.".to_owned(),
+        _ if !cluster.can_commit() => "The cluster lacks its vote.".to_owned(),
         0 => "One more failure stops the cluster.".to_owned(),
         more => format!("The cluster survives {}.", count(more as u64, "more failure")),
     }
@@ -175,8 +175,8 @@ fn even_voters(cluster: &Cluster<'_>) -> Option<Finding> {
     let is_settled = cluster
         .members
         .iter()
-        .all(|member| !member.name.is_empty() && (!member.is_learner || is_meant_as_learner(cluster, member.id)));
-    (cluster.takes_changes() && is_settled && voters.is_multiple_of(2)).then(|| {
+        .all(|member| !member.name.is_empty() && (!member.is_learner || is_intended_learner(cluster, member.id)));
+    (cluster.can_commit() && is_settled && voters.is_multiple_of(2)).then(|| {
         warning("even-voters", "The number of voting members is even")
             .because(format!("There are {voters}, and a leader needs {}.", cluster.majority()))
             .so(format!("They survive no more failures than {} would.", voters - 1))

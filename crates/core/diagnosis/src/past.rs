@@ -42,7 +42,7 @@ fn crashes(name: &str, series: &Series<'_>) -> Finding {
     let evidence = format!("It has started without a clean stop {} in 15 minutes.", series.count("time"));
     let remedy = "Read the end of its previous log. If that names no cause, look for a lack of memory (`dmesg`), a failed \
                   liveness probe, or a restart of the machine.";
-    series.tell(finding, &evidence, remedy)
+    series.complete_finding(finding, &evidence, remedy)
 }
 
 fn restart_loop(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Finding> {
@@ -51,7 +51,8 @@ fn restart_loop(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Finding> {
     let evidence = format!("There were {} in 15 minutes, each after a signal to stop.", series.count("restart"));
     let remedy =
         "Unless you did that yourself, look for a failing liveness probe, or a service manager that restarts them.";
-    (series.0.len() >= RESTARTS_MIN.max(2 * cluster.members.len() + 1)).then(|| series.tell(finding, &evidence, remedy))
+    (series.0.len() >= RESTARTS_MIN.max(2 * cluster.members.len() + 1))
+        .then(|| series.complete_finding(finding, &evidence, remedy))
 }
 
 fn deletion(series: &Series<'_>) -> Finding {
@@ -64,7 +65,7 @@ fn deletion(series: &Series<'_>) -> Finding {
     let remedy = format!(
         "If that was a mistake, read them with `etcdctl get --rev={revision}` before the history is compacted, or use a backup."
     );
-    series.tell(finding, &evidence, &remedy)
+    series.complete_finding(finding, &evidence, &remedy)
 }
 
 fn pauses(name: &str, series: &Series<'_>) -> Finding {
@@ -72,7 +73,7 @@ fn pauses(name: &str, series: &Series<'_>) -> Finding {
         .so("Its clients waited. If it led, the others elected a new leader.");
     let evidence = format!("It had {} in 15 minutes, of up to {}.", series.count("pause"), span(series.longest_ms()));
     let remedy = "Look for a CPU limit, swapping, other programs that take the CPU, or a paused virtual machine.";
-    series.tell(finding, &evidence, remedy)
+    series.complete_finding(finding, &evidence, remedy)
 }
 
 fn slow_syncs(name: &str, series: &Series<'_>) -> Option<Finding> {
@@ -82,7 +83,7 @@ fn slow_syncs(name: &str, series: &Series<'_>) -> Option<Finding> {
     let evidence =
         format!("Its log had {} in 15 minutes; the slowest took at least {longest}.", series.count("slow sync"));
     let is_slow = series.0.len() >= SLOW_SYNCS_MIN || series.longest_ms() >= LONG_SYNC_MS;
-    is_slow.then(|| series.tell(finding, &evidence, SLOW_DISK_REMEDY))
+    is_slow.then(|| series.complete_finding(finding, &evidence, SLOW_DISK_REMEDY))
 }
 
 /// Each term counts once. A member may have missed that the old leader asked for it, so one witness of that is enough.
@@ -98,7 +99,7 @@ fn elections(cluster: &Cluster<'_>) -> Option<Finding> {
     let evidence = format!("There were {} in 15 minutes, without the requested hand-overs.", series.count("election"));
     let remedy = "Look for members that crash or lack CPU time, slow disks, and lost packets between the members. If the \
                   network is just slow, raise --election-timeout on all members.";
-    (series.0.len() >= ELECTIONS_MIN).then(|| series.tell(finding, &evidence, remedy))
+    (series.0.len() >= ELECTIONS_MIN).then(|| series.complete_finding(finding, &evidence, remedy))
 }
 
 fn stalls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
@@ -111,5 +112,5 @@ fn stalls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
         span(series.longest_ms())
     );
     let remedy = "Read the logs from that time. Look for members that were down, a broken network, or disks that hung.";
-    series.tell(finding, &evidence, remedy)
+    series.complete_finding(finding, &evidence, remedy)
 }

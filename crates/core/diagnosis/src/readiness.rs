@@ -17,7 +17,7 @@ pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
         let facts = cluster.facts_of(member.id).filter(|facts| facts.detail() == Detail::All);
         let is_broken = |link: &&LinkFacts| !link.error.is_empty() || link.drops_large_packets;
         let links = cluster.links().filter(|(from, _)| *from == member.id).map(|(_, link)| link);
-        let error = why_failed(cluster, member.id);
+        let error = unready_reason(cluster, member.id);
         let obstacle = facts.and_then(|facts| start_obstacle(cluster, facts));
         let obstacle = obstacle.or_else(|| network_obstacle(cluster, member.id, error.is_none()));
         MemberReadiness {
@@ -33,8 +33,8 @@ pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
 }
 
 /// Causes come before what follows from them.
-fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
-    if !cluster.is_running(id) || cluster.is_mixed_up(id) {
+fn unready_reason(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+    if !cluster.is_running(id) || cluster.has_wrong_responder(id) {
         let error = cluster.links_to(id).map(|(_, link)| &link.error).find(|error| !error.is_empty());
         return Some(error.map_or("it does not answer".to_owned(), |error| shown(error.as_bytes())));
     }
@@ -42,7 +42,7 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let Some(facts) = cluster.facts_of(id).filter(|facts| facts.detail() > Detail::Nothing) else {
         return Some("it has not told its state to the member that was asked".to_owned());
     };
-    if let Some(fault) = own_fault(facts) {
+    if let Some(fault) = self_reported_fault(facts) {
         return Some(fault.to_owned());
     }
     if cluster.alarms(AlarmType::Corrupt).any(|alarm| alarm.member_id == id) {
@@ -65,7 +65,7 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     }
 }
 
-fn own_fault(facts: &MemberFacts) -> Option<&'static str> {
+fn self_reported_fault(facts: &MemberFacts) -> Option<&'static str> {
     if facts.stopping {
         Some("it is stopping, or has just ceased to answer")
     } else if facts.conflicts.as_ref().is_some_and(|conflicts| conflicts.membership_outvoted) {

@@ -54,7 +54,7 @@ impl<'a> Series<'a> {
     }
 
     /// Completes a finding with the time of the last episode, and whether the fault is over.
-    pub fn tell(&self, finding: Finding, evidence: &str, remedy: &str) -> Finding {
+    pub fn complete_finding(&self, finding: Finding, evidence: &str, remedy: &str) -> Finding {
         let (time_ms, ago_ms) = self.newest().map_or((0, 0), |(facts, episode)| (facts.time_ms, episode.ended_ms_ago));
         let time = gotext::format_unix_seconds(time_ms.saturating_sub(ago_ms) / 1000);
         let state = if ago_ms < OVER_AFTER_MS { "It may not be over." } else { "It seems to be over." };

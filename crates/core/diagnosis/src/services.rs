@@ -11,8 +11,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let all = || cluster.reporting().filter_map(|facts| Some((facts.applied_index, facts.services.as_ref()?)));
     // A member that is behind may still show a failure that has ended.
     if let Some((_, newest)) = all().max_by_key(|(index, _)| *index).filter(|(_, newest)| newest.down > 0) {
-        let which = which(&newest.down_names, newest.down);
-        let finding = warning("service-down", format!("No instance of a service is healthy{which}"))
+        let name_list = name_list(&newest.down_names, newest.down);
+        let finding = warning("service-down", format!("No instance of a service is healthy{name_list}"))
             .because(format!("Health checks fail for {}.", count(newest.down, "service")))
             .so("DNS and the other lists of healthy instances are empty for such a service.");
         findings.push(
@@ -37,16 +37,17 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     // Only members with DNS look at the keys of SkyDNS.
     let invalid = all().filter(|(_, facts)| facts.invalid_keys > 0);
     if let Some((_, most)) = invalid.max_by_key(|(index, facts)| (facts.invalid_keys, *index)) {
-        let (keys, which) = (count(most.invalid_keys, "invalid key"), which(&most.invalid_names, most.invalid_keys));
+        let (keys, name_list) =
+            (count(most.invalid_keys, "invalid key"), name_list(&most.invalid_names, most.invalid_keys));
         let finding = warning("service-invalid", "A key of a service or of DNS is ignored")
-            .because(format!("The registry has {keys}{which}. The members' logs say why."))
+            .because(format!("The registry has {keys}{name_list}. The members' logs say why."))
             .so("Clients don't find what it describes.");
         findings.push(finding.remedy("Write it again, or delete it. Those of services are also named by:").run(LIST));
     }
 }
 
 /// The first of `total` names, after a colon. There are none if the caller may not see them.
-fn which(names: &[impl AsRef<[u8]>], total: i64) -> String {
+fn name_list(names: &[impl AsRef<[u8]>], total: i64) -> String {
     let names: Vec<_> = names.iter().map(|name| shown(name.as_ref())).collect();
     let more = if (names.len() as i64) < total { ", others" } else { "" };
     if names.is_empty() { String::new() } else { format!(": {}{more}", names.join(", ")) }

@@ -69,8 +69,8 @@ fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {
         .because("The members have compared the hashes of their keys.")
         .so("The cluster refuses all requests for keys.");
     match id {
-        _ if !cluster.takes_changes() => finding.remedy("That can be fixed once the cluster has a majority that works."),
-        _ if damage::is_cleared(cluster, id) => {
+        _ if !cluster.can_commit() => finding.remedy("That can be fixed once the cluster has a majority that works."),
+        _ if damage::is_confirmed_equal(cluster, id) => {
             finding.remedy("The data of that member now equals that of all others, so lift the alarm:").run(DISARM)
         }
         _ if damage::agrees_with_majority(cluster, id) => finding.remedy(
@@ -162,7 +162,7 @@ impl Space<'_> {
 
     fn make_room(&self, finding: Finding) -> Finding {
         let finding = finding.because(self.evidence());
-        if !self.cluster.takes_changes() {
+        if !self.cluster.can_commit() {
             return finding.remedy("Room can be made once the cluster has a majority that works.");
         }
         if !self.can_shrink() {
@@ -186,7 +186,7 @@ impl Space<'_> {
         let finding = critical("no-space", "The database is full (alarm NOSPACE)")
             .so("The cluster accepts only reads and deletions.");
         let has_room = self.percent() <= QUOTA_WARNING_PERCENT && !self.has_history();
-        match self.cluster.takes_changes() {
+        match self.cluster.can_commit() {
             true if has_room => {
                 finding.because(self.evidence()).remedy("There is room again, so lift the alarm:").run(DISARM)
             }
@@ -212,7 +212,7 @@ impl Space<'_> {
             .because(format!("No compaction was seen in the last hour, and none is automatic. {}", self.evidence()))
             .so("The database grows until it is full.");
         let remedy = "Start all members with --auto-compaction-retention=1h.";
-        Some(match self.cluster.takes_changes() {
+        Some(match self.cluster.can_commit() {
             true => self.shrink(finding.remedy(format!("{remedy} To drop the history now:"))),
             false => finding.remedy(remedy),
         })

@@ -19,12 +19,13 @@ pub(crate) fn by_digests(one: &IntegrityFacts, other: &IntegrityFacts) -> Option
         let counterpart = other.digests.iter().find(|counterpart| counterpart.index == digest.index)?;
         match differing_part(digest, counterpart) {
             Some(part) => Some(Outcome::Differs(format!("{part} at entry {}", digest.index))),
-            None => (have_swept_alike(digest, counterpart) && digest.index >= recent_index).then_some(Outcome::Equal),
+            None => (have_same_sweep_progress(digest, counterpart) && digest.index >= recent_index)
+                .then_some(Outcome::Equal),
         }
     })
 }
 
-fn have_swept_alike(one: &StateDigest, other: &StateDigest) -> bool {
+fn have_same_sweep_progress(one: &StateDigest, other: &StateDigest) -> bool {
     one.swept_revision >= 0 && one.swept_revision == other.swept_revision
 }
 
@@ -33,7 +34,7 @@ fn differing_part(one: &StateDigest, other: &StateDigest) -> Option<&'static str
         ("the revision", one.revision != other.revision),
         ("the compacted revision", one.compact_revision.max(0) != other.compact_revision.max(0)),
         ("the number of keys", one.live_keys != other.live_keys),
-        ("keys or values", have_swept_alike(one, other) && one.records != other.records),
+        ("keys or values", have_same_sweep_progress(one, other) && one.records != other.records),
         ("leases", one.leases != other.leases),
         ("users or roles", one.users != other.users),
         ("alarms", one.alarms != other.alarms),

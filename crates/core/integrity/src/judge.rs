@@ -83,14 +83,14 @@ impl Judge {
         self.outvoted_ids.retain(|outvoted| *outvoted != id);
     }
 
-    /// `facts` are those of all members that have just answered, including `own_id`. The members of `factless_ids` have
+    /// `facts` are those of all members that have just answered, including `own_id`. The members of `ids_without_facts` have
     /// answered without facts.
     pub fn update(
         &mut self,
         own_id: u64,
         members: &[Member],
         facts: &[IntegrityFacts],
-        factless_ids: &[u64],
+        ids_without_facts: &[u64],
         now: Duration,
     ) -> Verdict {
         let opponents: Vec<&IntegrityFacts> = facts.iter().filter(|other| self.differ(own_id, other.id)).collect();
@@ -99,7 +99,7 @@ impl Judge {
         if opponents.iter().any(|other| other.verified && self.outcome(own_id, other.id) == Some(&Outcome::Equal)) {
             self.pairs.retain(|(low, high), pair| pair.at == now || ![*low, *high].contains(&own_id));
         }
-        let verdict = self.decide(own_id, members, facts, factless_ids, now);
+        let verdict = self.decide(own_id, members, facts, ids_without_facts, now);
         self.outvoted_ids.clone_from(&verdict.outvoted_ids);
         self.is_overruled = verdict.is_overruled;
         verdict
@@ -110,10 +110,10 @@ impl Judge {
         own_id: u64,
         members: &[Member],
         facts: &[IntegrityFacts],
-        factless_ids: &[u64],
+        ids_without_facts: &[u64],
         now: Duration,
     ) -> Verdict {
-        let round = Round { judge: self, members, facts, factless_ids };
+        let round = Round { judge: self, members, facts, ids_without_facts };
         let with_own = |wanted: fn(&Outcome) -> bool| -> Vec<u64> {
             round.ids().filter(|id| self.outcome(own_id, *id).is_some_and(wanted)).collect()
         };
@@ -205,7 +205,7 @@ struct Round<'a> {
     judge: &'a Judge,
     members: &'a [Member],
     facts: &'a [IntegrityFacts],
-    factless_ids: &'a [u64],
+    ids_without_facts: &'a [u64],
 }
 
 impl Round<'_> {
@@ -245,12 +245,14 @@ impl Round<'_> {
     /// member may be verified, so numbers count against it only if they did while it answered.
     fn is_outvoted(&self, id: u64) -> bool {
         let has_several_voters = self.members.iter().filter(|member| !member.is_learner).count() > 1;
-        let has_answered = self.has_facts(id) || self.factless_ids.contains(&id);
+        let has_answered = self.has_facts(id) || self.ids_without_facts.contains(&id);
         let is_unverified = if has_answered { !self.is_verified(id) } else { self.judge.outvoted_ids.contains(&id) };
         let counts_numbers = has_several_voters && is_unverified;
         let wins = |opponent: u64| {
             let has_weight = counts_numbers || self.is_verified(opponent);
-            self.is_majority(|other| self.agree(opponent, other) && (has_weight || self.factless_ids.contains(&other)))
+            self.is_majority(|other| {
+                self.agree(opponent, other) && (has_weight || self.ids_without_facts.contains(&other))
+            })
         };
         !self.agrees_with_majority(id) && self.ids().any(|other| self.judge.differ(id, other) && wins(other))
     }
@@ -262,7 +264,9 @@ impl Round<'_> {
         let is_equal = |other: u64| self.judge.were_equal(id, other, now);
         let is_heard = |member: &Member| {
             let is_compared = self.judge.compared(id, member.id).is_some() || !self.is_verified(member.id);
-            member.is_learner || self.factless_ids.contains(&member.id) || (self.has_facts(member.id) && is_compared)
+            member.is_learner
+                || self.ids_without_facts.contains(&member.id)
+                || (self.has_facts(member.id) && is_compared)
         };
         let all_are_heard = self.members.iter().all(|member| member.id == id || is_heard(member));
         let has_majority = all_are_heard && self.is_majority(|other| other == id || is_equal(other));

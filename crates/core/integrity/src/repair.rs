@@ -45,7 +45,7 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// Whether it may go away without an operator.
-    pub fn may_pass(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(self, Obstacle::NoDonor | Obstacle::NoSoundMajority | Obstacle::LogInDoubt | Obstacle::Waits(_))
     }
 }
@@ -57,7 +57,7 @@ pub struct Situation<'a> {
     /// Of the other members that have answered with facts.
     pub others: &'a [IntegrityFacts],
     /// The other members that have answered without: they run etcd, or an earlier release.
-    pub factless_ids: &'a [u64],
+    pub ids_without_facts: &'a [u64],
 }
 
 /// Whether others may copy the member's database.
@@ -122,7 +122,7 @@ impl Situation<'_> {
     /// The members to which a damaged leader may hand over.
     pub fn successors(&self) -> Vec<u64> {
         let fit = self.others.iter().filter(|other| is_fit(other)).map(|other| other.id);
-        fit.chain(self.factless_ids.iter().copied()).filter(|id| !self.is_blamed(*id)).collect()
+        fit.chain(self.ids_without_facts.iter().copied()).filter(|id| !self.is_blamed(*id)).collect()
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &IntegrityFacts> {
@@ -151,7 +151,7 @@ impl Situation<'_> {
     fn have_majority(&self, counts: impl Fn(&IntegrityFacts) -> bool) -> bool {
         let voters = || self.members.iter().filter(|member| !member.is_learner);
         let is_counted = |id: u64| {
-            self.factless_ids.contains(&id) || self.others.iter().any(|other| other.id == id && counts(other))
+            self.ids_without_facts.contains(&id) || self.others.iter().any(|other| other.id == id && counts(other))
         };
         voters().filter(|voter| is_counted(voter.id)).count() > voters().count() / 2
     }

@@ -215,7 +215,7 @@ fn a_verified_database_is_not_given_up_for_one_that_a_verified_member_opposes() 
     let doubted = |own: IntegrityFacts, others: &[IntegrityFacts]| {
         let mut judge = Judge::default();
         judge.update(1, &members(3), &[others, std::slice::from_ref(&own)].concat(), &[], Duration::ZERO);
-        let situation = Situation { own: &own, members: &members(3), others, factless_ids: &[] };
+        let situation = Situation { own: &own, members: &members(3), others, ids_without_facts: &[] };
         Senders::of(&situation, &judge, Duration::ZERO)
     };
     let distrusted = |own, others: &[IntegrityFacts]| doubted(own, others).distrusted;
@@ -244,7 +244,7 @@ fn a_verified_database_is_not_given_up_for_one_that_a_verified_member_opposes() 
 fn a_repair_needs_a_sound_donor_and_its_turn() {
     let own = damaged(verified(2));
     let decide = |own: &IntegrityFacts, others: &[IntegrityFacts], is_enabled| {
-        Situation { own, members: &members(3), others, factless_ids: &[] }.automatic_donor(is_enabled)
+        Situation { own, members: &members(3), others, ids_without_facts: &[] }.automatic_donor(is_enabled)
     };
     let ahead = IntegrityFacts { digests: vec![digest(9, 0)], ..verified(3) };
     assert_eq!(decide(&own, &[verified(1), ahead.clone()], true), Ok(3));
@@ -278,8 +278,8 @@ fn a_repair_needs_a_sound_donor_and_its_turn() {
 
 #[test]
 fn a_member_joins_anew_only_beside_a_sound_majority() {
-    let decide = |others: &[IntegrityFacts], factless_ids: &[u64], can_keep_more| {
-        Situation { own: &facts(1, 0), members: &members(3), others, factless_ids }.may_rejoin(true, can_keep_more)
+    let decide = |others: &[IntegrityFacts], ids_without_facts: &[u64], can_keep_more| {
+        Situation { own: &facts(1, 0), members: &members(3), others, ids_without_facts }.may_rejoin(true, can_keep_more)
     };
     assert_eq!(decide(&[verified(2)], &[3], true), Ok(()));
     assert_eq!(decide(&[verified(2)], &[3], false), Err(Obstacle::OldCopies));

@@ -34,7 +34,7 @@ struct Tally {
     /// The number of instances by the longest time that they take to become critical.
     by_detection_ms: BTreeMap<u64, usize>,
     /// So many have been critical, and none has recovered since. Instances that leave prove nothing about the others.
-    has_failed_in_mass: bool,
+    has_mass_failure: bool,
     /// Instances were critical before this member knew them, and none is passing. They may be what a mass failure has left.
     has_inherited_failure: bool,
     /// When something has last stopped the removals.
@@ -55,15 +55,15 @@ impl Holds {
             let tally = if is_call { &mut self.calls } else { &mut self.heartbeats };
             tally.add(check, instance.status(), step);
             tally.has_inherited_failure |= old.is_none() && instance.status() == Status::Critical;
-            tally.has_failed_in_mass &= !has_recovered;
+            tally.has_mass_failure &= !has_recovered;
             // A member that catches up takes the whole failure between two steps of its clock.
-            tally.has_failed_in_mass |= old.is_some() && step > 0 && tally.critical >= tally.mass();
+            tally.has_mass_failure |= old.is_some() && step > 0 && tally.critical >= tally.mass_failure_threshold();
         }
     }
 
     /// When the silence of an instance that has been critical since this time counts against it. If another instance of the
     /// service is passing then, it has answered after that time. `None` if none is passing: the network may have failed.
-    pub fn silence_believed_ms(&self, service: &str, critical_since_ms: u64) -> Option<u64> {
+    pub fn silence_confirmed_ms(&self, service: &str, critical_since_ms: u64) -> Option<u64> {
         let ((name, quickest_ms), _) = self.reached.range((service.to_owned(), 0)..).next()?;
         (name == service).then_some(critical_since_ms.max(self.calls.held_ms) + quickest_ms + CHANGE_MS)
     }
@@ -76,7 +76,8 @@ impl Holds {
     /// Notes the time if removals are held now. Returns whether any are.
     pub fn advance(&mut self, now_ms: u64, holds_all: bool) -> bool {
         for tally in [&mut self.calls, &mut self.heartbeats] {
-            tally.has_failed_in_mass = tally.critical >= if tally.has_failed_in_mass { 1 } else { tally.mass() };
+            tally.has_mass_failure =
+                tally.critical >= if tally.has_mass_failure { 1 } else { tally.mass_failure_threshold() };
             tally.has_inherited_failure &= tally.passing == 0 && tally.critical > 0;
             if holds_all || tally.holds() {
                 tally.held_ms = now_ms;
@@ -99,7 +100,7 @@ impl Holds {
 
 impl Tally {
     fn holds(&self) -> bool {
-        self.has_failed_in_mass || self.has_inherited_failure
+        self.has_mass_failure || self.has_inherited_failure
     }
 
     fn add(&mut self, check: &Check, status: Status, step: isize) {
@@ -112,7 +113,7 @@ impl Tally {
         add_to(&mut self.by_detection_ms, detection_ms(check), step);
     }
 
-    fn mass(&self) -> usize {
+    fn mass_failure_threshold(&self) -> usize {
         self.checked.div_ceil(CRITICAL_SHARE_MIN).max(CRITICAL_MIN)
     }
 
@@ -121,7 +122,7 @@ impl Tally {
         let mut critical = 0;
         let last = self.by_detection_ms.iter().find(|(_, count)| {
             critical += **count;
-            critical >= self.mass()
+            critical >= self.mass_failure_threshold()
         });
         last.map_or(0, |(detection_ms, _)| detection_ms + CHANGE_MS)
     }

@@ -24,14 +24,14 @@ use crate::versions::{self, Downgrade, Version, Versions};
 
 /// What a state is opened for. The steps of taking over a received snapshot are logged, as etcd does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum OpenReason {
     Start,
     Snapshot,
 }
 
-impl Occasion {
+impl OpenReason {
     fn restore<T>(self, what: &str, restore: impl FnOnce() -> Result<T>) -> Result<T> {
-        if self == Occasion::Start {
+        if self == OpenReason::Start {
             return restore();
         }
         tracing::info!("restoring {what}");
@@ -41,7 +41,7 @@ impl Occasion {
     }
 }
 
-pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
+pub(crate) fn open(options: StateOptions, reason: OpenReason) -> Result<State> {
     let config = ApplyConfig::of(&options);
     let store_options = Options {
         cache_bytes: options.cache_bytes,
@@ -52,17 +52,17 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
         index_changes_min: options.index_changes_min,
         ..Options::default()
     };
-    if occasion == Occasion::Snapshot {
+    if reason == OpenReason::Snapshot {
         tracing::info!("restoring mvcc store");
     }
     let mut store = Store::open(options.disk.clone(), &options.db_path, store_options)?;
-    if occasion == Occasion::Snapshot {
+    if reason == OpenReason::Snapshot {
         tracing::info!("applySnapshot: opened snapshot backend");
         tracing::info!("consistent-index" = store.image().applied().index, "restored mvcc store");
     }
     let snapshot_index = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
-    let mut tables = load(&mut store, &options, occasion)?;
-    if occasion == Occasion::Snapshot {
+    let mut tables = load(&mut store, &options, reason)?;
+    if reason == OpenReason::Snapshot {
         versions::check_own(tables.versions.cluster, config.release)?;
         versions::check_received_storage(&tables.versions, config.release)?;
     } else {
@@ -91,11 +91,11 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
     })
 }
 
-fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result<Tables> {
+fn load(store: &mut Store, options: &StateOptions, reason: OpenReason) -> Result<Tables> {
     let attachments = store.take_lease_attachments();
     let image = store.image();
     let consistent = image.applied().index;
-    let stored = occasion.restore("cluster configuration", || StoredCluster::read(image))?;
+    let stored = reason.restore("cluster configuration", || StoredCluster::read(image))?;
     let storage = storage_version(image)?;
     let (snapshot_index, json) = match &options.v2_snapshot {
         Some(snapshot) => (snapshot.index, snapshot.json.clone()),
@@ -132,9 +132,9 @@ fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result
         stored_conf_state(image)?.filter(|conf| has_members(conf, &members))
     };
     let mut tables = Tables {
-        leases: occasion.restore("lease store", || leases(image, attachments))?,
-        alarms: Arc::new(occasion.restore("alarm store", || alarms(image))?),
-        auth: Arc::new(occasion.restore("auth store", || auth(image))?),
+        leases: reason.restore("lease store", || leases(image, attachments))?,
+        alarms: Arc::new(reason.restore("alarm store", || alarms(image))?),
+        auth: Arc::new(reason.restore("auth store", || auth(image))?),
         conf: conf.unwrap_or_else(|| members.conf_state()),
         members: Arc::new(members),
         versions: Versions { cluster, downgrade: stored.downgrade, storage: storage.version },

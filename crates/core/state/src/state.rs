@@ -16,7 +16,7 @@ use crate::digest::{Digests, may_change_tables};
 use crate::error::{Error, Result};
 use crate::kv::Lister;
 use crate::members;
-use crate::open::Occasion;
+use crate::open::OpenReason;
 use crate::options::StateOptions;
 use crate::reader::{PublishedState, StateReader, TablesSnapshot};
 use crate::tables::{ApplyConfig, Tables};
@@ -40,14 +40,14 @@ impl State {
     /// Opens or creates the database and loads the tables. The caller then replays the log through [`State::apply`],
     /// starting with the entry after the snapshot.
     pub fn open(options: StateOptions) -> Result<State> {
-        crate::open::open(options, Occasion::Start)
+        crate::open::open(options, OpenReason::Start)
     }
 
     /// Opens another state and, if that succeeds, replaces this one with it. Existing readers return the new state;
     /// existing views keep the old one.
     pub fn replace(&mut self, options: StateOptions) -> Result<()> {
         let reader = self.reader.clone();
-        let next = State { reader, ..crate::open::open(options, Occasion::Snapshot)? };
+        let next = State { reader, ..crate::open::open(options, OpenReason::Snapshot)? };
         let old = std::mem::replace(self, next);
         self.tables.tree.adopt_watchers(old.tables.tree);
         self.republish();
@@ -134,7 +134,8 @@ impl State {
         response_mode: ResponseMode,
     ) -> Result<(EntryResult, Vec<Effect>)> {
         let image = self.store.image();
-        let backend_bytes = if self.counts_spare_pages { image.lasting_size() } else { image.needed_size() };
+        let backend_bytes =
+            if self.counts_spare_pages { image.size_without_defragmentation() } else { image.needed_size() };
         let before = self.store.image().revision();
         let entry_id = EntryId { term: entry.term, index: entry.index };
         let may_change_keys = !matches!(decoded.command, Command::Empty | Command::ConfChange(_) | Command::V2(_));

@@ -100,7 +100,7 @@ impl MemberDir {
     pub fn begin_aside(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> io::Result<PathBuf> {
         if reason.is_precaution() {
             for old in self.precautions(disk).iter().rev().skip(1) {
-                give_way(disk, old, now_unix_secs)?;
+                delete_old_copy(disk, old, now_unix_secs)?;
             }
         } else {
             self.check_kept_bound(disk)?;
@@ -163,7 +163,7 @@ impl MemberDir {
             if has_room(disk, self.data_dir(), 2 * database_bytes) {
                 break;
             }
-            give_way(disk, &old, now_unix_secs)?;
+            delete_old_copy(disk, &old, now_unix_secs)?;
             deleted.push(old.path);
         }
         for old in self.kept(disk).iter().filter(|old| old.reason.is_precaution() && is_empty(disk, &old.path)) {
@@ -191,7 +191,7 @@ fn is_empty(disk: &dyn Disk, dir: &Path) -> bool {
 }
 
 /// Another thread may be deleting the same directory.
-fn give_way(disk: &dyn Disk, old: &Kept, now_unix_secs: u64) -> io::Result<()> {
+fn delete_old_copy(disk: &dyn Disk, old: &Kept, now_unix_secs: u64) -> io::Result<()> {
     let removed = if old.reason == Reason::Replaced && old.age(now_unix_secs) < REPAIR_MEMORY {
         disk.list(&old.path).and_then(|names| names.iter().try_for_each(|name| remove(disk, &old.path.join(name))))
     } else {

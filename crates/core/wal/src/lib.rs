@@ -44,7 +44,7 @@ pub use open::{
     Opened, Repaired, identity, needed_segments, read_all, read_beside_database, repair, valid_snapshot_records, verify,
 };
 pub use remains::Remains;
-pub use salvage::read_behind_damage;
+pub use salvage::read_after_damage;
 pub use scrub::{LogDamage, LogScrub};
 pub use skip::SkippedDamage;
 pub use snap::{LoadedSnapshot, SnapFiles};

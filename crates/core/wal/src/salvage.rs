@@ -23,7 +23,7 @@ struct Position {
 }
 
 /// The entries after the committed entry `after`. `None` unless the records behind the last damage have them all.
-pub fn read_behind_damage(disk: &dyn Disk, dir: &Path, after: &walpb::Snapshot) -> Result<Option<Contents>, WalError> {
+pub fn read_after_damage(disk: &dyn Disk, dir: &Path, after: &walpb::Snapshot) -> Result<Option<Contents>, WalError> {
     let (all, _) = names::list(disk, dir)?;
     let run = names::newest_run(&all);
     let segments = open_for_reading(disk, dir, names::from_index(run, after.index).unwrap_or(run))?;

@@ -14,7 +14,7 @@ const MESSAGE_CHARS_MAX: usize = 200;
 /// Paths at which the machines of the three clouds hand out credentials.
 const METADATA_PATHS: [&str; 3] = ["/latest/", "/computeMetadata/", "/metadata/identity/"];
 /// Refusals that pass: a slow upload, and temporary credentials that the client will renew.
-const PASSING_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ExpiredToken", "TokenRefreshRequired"];
+const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ExpiredToken", "TokenRefreshRequired"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
@@ -66,7 +66,7 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
         {
             refused(&format!("the service has no conditional writes, which an archive needs: {cause}"))
         }
-        _ if PASSING_CODES.contains(&response.code.as_str()) => unavailable(&cause),
+        _ if TRANSIENT_CODES.contains(&response.code.as_str()) => unavailable(&cause),
         (_, 408 | 409 | 429 | 499) => unavailable(&cause),
         (_, 300..=499 | 501) => refused(&cause),
         _ => unavailable(&cause),
@@ -89,7 +89,7 @@ pub(crate) fn no_credentials(action: Action, name: &str, error: &object_store::E
         None => format!("no credentials: {cause}"),
     };
     let is_final =
-        |response: Response| matches!(response.status, 400..=407) && !PASSING_CODES.contains(&response.code.as_str());
+        |response: Response| matches!(response.status, 400..=407) && !TRANSIENT_CODES.contains(&response.code.as_str());
     let kind = if response.is_some_and(is_final) { StoreError::Refused } else { StoreError::Unavailable };
     kind(action.failed(name, &cause))
 }

@@ -304,7 +304,7 @@ impl<'a, S: Service> Driver<'a, S> {
         }
         let awaits_client = has_input || !is_written || self.held.incomplete > 0;
         if let Poll::Ready(claim) = self.memory.poll_claim(awaits_client, context)
-            && self.give_back(claim)?
+            && self.drop_stalled_calls(claim)?
         {
             return Poll::Ready(Ok(()));
         }
@@ -320,7 +320,7 @@ impl<'a, S: Service> Driver<'a, S> {
     }
 
     /// Drops the calls that have been stalled longest. Returns whether there were any.
-    fn give_back(&mut self, claim: Claim) -> io::Result<bool> {
+    fn drop_stalled_calls(&mut self, claim: Claim) -> io::Result<bool> {
         let now = tokio::time::Instant::now();
         let calls = self.slots.iter().filter_map(|slot| slot.call.as_ref());
         let mut waits: Vec<_> = calls.filter_map(|call| Some((call.unread?.since, call.stream))).collect();

@@ -66,7 +66,7 @@ struct Connections {
     others: Option<(usize, Instant)>,
     logged_at: Option<Instant>,
     /// The address that had to give way last.
-    loser: Option<CallerId>,
+    last_evicted_address: Option<CallerId>,
 }
 
 struct Connection {
@@ -129,7 +129,9 @@ impl ConnectionLimiter {
 
     /// Whether a new connection would only keep a long queue waiting for the place of another one from its address.
     pub fn refuses(&self, peer: &ConnectionState, drained_at: Instant) -> bool {
-        if drained_at.elapsed() < QUEUED_MAX || self.lock().loser.as_ref() != Some(peer.account.address()) {
+        if drained_at.elapsed() < QUEUED_MAX
+            || self.lock().last_evicted_address.as_ref() != Some(peer.account.address())
+        {
             return false;
         }
         let limit = self.limit(RESERVE);
@@ -236,7 +238,7 @@ impl Connections {
         });
         let mut closed = 0;
         for connection in candidates.into_iter().take(count) {
-            self.loser = Some(connection.peer.account.address().clone());
+            self.last_evicted_address = Some(connection.peer.account.address().clone());
             // An idle client is told first, so that it loses no request.
             if connection.peer.is_evictable() && !connection.is_closing {
                 connection.peer.request_eviction();

@@ -41,7 +41,7 @@ struct Inner {
 pub struct Gauge(AtomicUsize);
 
 /// Counts one in a gauge until it is dropped.
-pub struct Raised<'a>(&'a Gauge);
+pub struct GaugeGuard<'a>(&'a Gauge);
 
 /// Memory that is held for a connection, until this is dropped.
 pub struct Charge {
@@ -356,9 +356,9 @@ impl Gauge {
         self.0.fetch_sub(count, Relaxed);
     }
 
-    pub fn raise(&self) -> Raised<'_> {
+    pub fn raise(&self) -> GaugeGuard<'_> {
         self.add(1);
-        Raised(self)
+        GaugeGuard(self)
     }
 
     pub fn get(&self) -> usize {
@@ -366,7 +366,7 @@ impl Gauge {
     }
 }
 
-impl Drop for Raised<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
         self.0.remove(1);
     }

@@ -14,7 +14,7 @@ mod rule;
 mod stall;
 mod tally;
 
-pub use account::{Account, Charge, Gauge, Raised};
+pub use account::{Account, Charge, Gauge, GaugeGuard};
 pub use book::Claim;
 pub use caller::CallerId;
 pub use incoming::{AnnouncedRequest, Exhausted, IncomingRequest};

@@ -112,8 +112,11 @@ impl Usage {
         match need {
             Need::Room => {
                 // The requests of others don't hold up a caller that may use the reserve.
-                let used =
-                    if is_modest(budget, caller.calls()) { all.budgeted() } else { all.budgeted() + all.requests };
+                let used = if is_small_holder(budget, caller.calls()) {
+                    all.budgeted()
+                } else {
+                    all.budgeted() + all.requests
+                };
                 own.allowance + own.calls() <= SMALL_BYTES || is_early_share(budget, used, caller.calls(), own.calls())
             }
             Need::Buffer(bytes) => {
@@ -163,7 +166,7 @@ impl Usage {
     /// A caller's first responses wait only for other responses, since buffers and requests may be waiting for them.
     fn is_due(&self, bytes: usize) -> bool {
         let Usage { budget, all, caller, .. } = *self;
-        let is_among_first = caller.responses <= SMALL_BYTES || is_modest(budget, caller.responses + bytes);
+        let is_among_first = caller.responses <= SMALL_BYTES || is_small_holder(budget, caller.responses + bytes);
         let fits_among_responses = all.responses + bytes + withheld(budget, bytes) <= budget;
         let is_within_limits = all.budgeted() <= budget && self.is_below_ceiling(0);
         all.responses == 0 || is_among_first && fits_among_responses && is_within_limits
@@ -181,11 +184,11 @@ fn is_early_share(limit: usize, used: usize, caller: usize, own: usize) -> bool 
     is_share(limit, used, caller) && used + own <= limit
 }
 
-fn is_modest(limit: usize, caller: usize) -> bool {
+fn is_small_holder(limit: usize, caller: usize) -> bool {
     caller <= limit / RESERVE_PART
 }
 
 /// The reserve, unless a caller with so many bytes may use it.
 fn withheld(limit: usize, caller: usize) -> usize {
-    if is_modest(limit, caller) { 0 } else { limit / RESERVE_PART }
+    if is_small_holder(limit, caller) { 0 } else { limit / RESERVE_PART }
 }

@@ -52,7 +52,7 @@ pub trait Host: Send + Sync + 'static {
     fn removed_self(&self);
 
     /// Reports a request for a stream from a member that is not of this cluster, and never was.
-    fn stranger_called(&self, _request: crate::StreamRequest<'_>) {}
+    fn report_unknown_caller(&self, _request: crate::StreamRequest<'_>) {}
 
     /// Whether the member with this ID was removed from the cluster.
     fn is_removed(&self, id: u64) -> bool;

@@ -6,16 +6,16 @@
 
 pub mod connection;
 mod credentials;
+mod ineffective_settings;
 mod key_rights;
 mod limit_keys;
 mod proposals;
 mod quotas;
 pub mod table;
-mod void_settings;
 
 pub use auth::Login;
 pub use credentials::Credentials;
+pub use ineffective_settings::refuse_ineffective_setting;
 pub use key_rights::WatchingUser;
 pub use limit_keys::changes_only_settings;
 pub use memory_budget::CallerId;
-pub use void_settings::refuse_void_setting;

@@ -24,7 +24,7 @@ use self::shortages::Shortages;
 use self::snapshot_pace::SnapshotPace;
 use self::window::Window;
 use config::{OverloadAction, OverloadConfig, processors};
-use memory_budget::{Account, Charge, Ledger, Raised, Tally};
+use memory_budget::{Account, Charge, GaugeGuard, Ledger, Tally};
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
@@ -108,7 +108,7 @@ impl Overload {
 pub struct Wait<'a> {
     metrics: &'a Metrics,
     began: Instant,
-    _waiting: Raised<'a>,
+    _waiting: GaugeGuard<'a>,
 }
 
 impl Drop for Wait<'_> {

@@ -5,7 +5,7 @@ use super::error::LimitError;
 use super::limiter::{Limit, Limiter, PerCaller};
 use super::prefix_map::PrefixMap;
 pub use super::values::PrefixQuota;
-use super::values::{check_nothing_is_lost, check_numbers};
+use super::values::{check_lossless, check_numbers};
 use bytes::Bytes;
 use memory_budget::{Account, CallerId};
 use mvcc::{Event, EventKind, Image, RangeQuery};
@@ -59,7 +59,7 @@ pub fn validate(key: &[u8], value: &[u8]) -> Result<(), LimitError> {
         Subject::Prefix(_) => Limit::parse_for_prefix(value).map(drop),
         Subject::Quota(_) => PrefixQuota::parse(value).map(drop),
     }?;
-    check_nothing_is_lost(value)
+    check_lossless(value)
 }
 
 /// Errs if a name is meant for callers that it would never match.

@@ -91,7 +91,7 @@ pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
 }
 
 /// Errs if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
-pub fn check_nothing_is_lost(value: &[u8]) -> Result<(), LimitError> {
+pub fn check_lossless(value: &[u8]) -> Result<(), LimitError> {
     let text = gotext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
     // What is no object gets its error from `Fields`.
     for (name, field) in serde_json::from_str::<Map<String, Value>>(&text).unwrap_or_default() {

@@ -58,7 +58,7 @@ impl AutopilotDriver {
         }
     }
 
-    pub fn note_stranger(&self, request: peer::StreamRequest<'_>) {
+    pub fn note_unknown_caller(&self, request: peer::StreamRequest<'_>) {
         let peer::StreamRequest { cluster_id, from, to, urls } = request;
         self.strangers().note(PeerCall { cluster_id, from, to }, urls, self.started_at.elapsed());
     }

@@ -200,7 +200,7 @@ impl AutopilotDriver {
         report.syncs_us = (syncs.sum() * 1e6) as u64;
         report.stopping |= self.is_stopping.load(Relaxed);
         report.data_unfit = self.member.gauges.is_data_unfit();
-        report.writes_stall = self.member.gauges.do_writes_stall();
+        report.writes_stall = self.member.gauges.are_writes_stalled();
         report.roles_hash = roles_hash(self.member.identity.cluster_id, &roles(&view.members().to_proto()));
         report.applied_index = view.applied_entry().index;
         report.has_room = self.member.settings.fits_quota(view.kv(), view.kv().needed_size() / 4);

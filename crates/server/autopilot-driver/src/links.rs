@@ -19,7 +19,7 @@ impl AutopilotDriver {
             let Some(check) = checks.borrow_and_update().clone() else { continue };
             let may_move = || self.stored().is_ok_and(|stored| !stored.is_paused);
             let of_candidates = if may_move() { self.probed_reports(&check.candidates).await } else { Reports::new() };
-            let of_suspects = self.probed_reports(&check.living_suspects(&of_candidates)).await;
+            let of_suspects = self.probed_reports(&check.reachable_suspects(&of_candidates)).await;
             if may_move() {
                 self.member.notify(Event::LinksChecked(Box::new(LinkReports { check, of_candidates, of_suspects })));
             }

@@ -130,7 +130,7 @@ fn refuse_flags(error: String) -> ! {
 
 fn end(config: &Config, ended: Result<Ended, ServeError>) {
     match ended {
-        Ok(Ended::By(signal)) => exit::end_by(signal),
+        Ok(Ended::By(signal)) => exit::exit_by_signal(signal),
         Ok(Ended::Removed) => {}
         Err(ServeError::Discovery(error @ (DiscoveryError::Join(_) | DiscoveryError::ByUrl(_)))) => {
             discovery::log_refusal(config, &error);

@@ -41,7 +41,7 @@ impl Identity {
     }
 
     /// Any member of the cluster may answer, as behind a load balancer.
-    pub fn is_meant(&self, headers: &HeaderMap) -> bool {
+    pub fn is_for_this_cluster(&self, headers: &HeaderMap) -> bool {
         let Some(wanted) = headers.get(HEADER) else { return true };
         match String::from_utf8_lossy(wanted.as_bytes()).split(' ').collect::<Vec<_>>()[..] {
             [cluster, member, installation] => {

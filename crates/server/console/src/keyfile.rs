@@ -5,7 +5,7 @@ use super::keys::Base64;
 use super::yaml::parse_in_turn;
 use super::{Caller, Console, base64};
 use bytes::Bytes;
-use keyfiles::{Doubt, Entry, Error, FileWriter, Format, Gaps, Guard, Source};
+use keyfiles::{Concern, Entry, Error, FileWriter, Format, Gaps, Guard, Source};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -71,8 +71,8 @@ pub async fn check(console: &Console, caller: &Caller, request: CheckRequest) ->
 
 /// Errs with what `etcdctl import` refuses.
 fn warning_of(guard: &Guard<'_>, gaps: &Gaps) -> keyfiles::Result<Option<String>> {
-    match guard.prefix_doubt().map(|text| Doubt { text, is_grave: true }).or_else(|| guard.content_doubt(gaps)) {
-        Some(Doubt { text, is_grave: true }) => {
+    match guard.prefix_concern().map(|text| Concern { text, is_fatal: true }).or_else(|| guard.content_concern(gaps)) {
+        Some(Concern { text, is_fatal: true }) => {
             Err(Error::Whole(format!("this import is refused: {text}. If it is meant, use etcdctl import --force")))
         }
         doubt => Ok(doubt.map(|doubt| doubt.text)),

@@ -145,7 +145,7 @@ impl Console {
         } else if let Some(refusal) = guard::refuse_call(&request, &self.shared.hosts) {
             self.log_refusal(&request, "the request does not come from the console's own page").await;
             Ok(refusal)
-        } else if !self.identity.is_meant(request.headers()) {
+        } else if !self.identity.is_for_this_cluster(request.headers()) {
             self.log_refusal(&request, "the request is meant for another cluster").await;
             Err(Status::failed_precondition(identity::OTHER_CLUSTER))
         } else if is_api {

@@ -85,9 +85,10 @@ fn read(text: &str) -> Result<(), ScanError> {
             if mapping.is_in_pair
                 && let Event::Scalar { value: key, style, .. } = &event
                 && key != "<<"
-                && !mapping
-                    .keys
-                    .insert((key.to_string(), !matches!(style, ScalarStyle::Plain { .. }) && may_be_no_string(key)))
+                && !mapping.keys.insert((
+                    key.to_string(),
+                    !matches!(style, ScalarStyle::Plain { .. }) && may_parse_as_non_string(key),
+                ))
             {
                 return Err(ScanError::new(span.start, format!("the key “{key}” appears twice")));
             }
@@ -102,7 +103,7 @@ fn read(text: &str) -> Result<(), ScanError> {
     Ok(())
 }
 
-fn may_be_no_string(key: &str) -> bool {
+fn may_parse_as_non_string(key: &str) -> bool {
     key.parse::<f64>().is_ok() || ["", "~", "null", "true", "false"].contains(&key)
 }
 

@@ -121,19 +121,19 @@ impl Certificates {
         let paired = file.key.as_ref().map_or(Ok(()), |key| tls::check_pair(&file.path, key));
         let error = match paired.and_then(|()| tls::read_certificates(&file.path)) {
             Ok(certificates) if certificates.is_empty() => "the file has no certificate".to_owned(),
-            Ok(certificates) => return Vec::from_iter(first_to_end(named, &certificates)),
+            Ok(certificates) => return Vec::from_iter(first_to_expire(named, &certificates)),
             Err(error) => error.to_string(),
         };
         let acceptor = file.listeners.and_then(|listeners| match listeners {
             Listeners::Clients => self.of_clients.as_ref(),
             Listeners::Peers => self.of_peers.as_ref(),
         });
-        let in_use = acceptor.and_then(|acceptor| first_to_end(named.clone(), &acceptor.certificates_in_use()));
+        let in_use = acceptor.and_then(|acceptor| first_to_expire(named.clone(), &acceptor.certificates_in_use()));
         [CertificateFacts { error, ..named }].into_iter().chain(in_use).collect()
     }
 }
 
-fn first_to_end(named: CertificateFacts, certificates: &[Certificate]) -> Option<CertificateFacts> {
+fn first_to_expire(named: CertificateFacts, certificates: &[Certificate]) -> Option<CertificateFacts> {
     let first = certificates.iter().min_by_key(|certificate| certificate.not_after().0)?;
     Some(CertificateFacts {
         subject: first.common_name().to_owned(),

@@ -182,7 +182,7 @@ impl Doctor {
     /// disks hang, so a read alone would miss this. In etcd they don't.
     pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let why = "entries have waited for seconds, for a disk or for the network; run `etcdctl doctor`";
-        self.member.gauges.do_writes_stall().then(|| ("writes", why.to_owned()))
+        self.member.gauges.are_writes_stalled().then(|| ("writes", why.to_owned()))
     }
 
     /// Why clients should use other members, although this one may still commit writes.

@@ -17,7 +17,7 @@ const STREAMS: [&str; 4] = ["default", "stderr", "stdout", "systemd/journal"];
 pub struct Start {
     config: Config,
     /// Files that were unusable at this start. It succeeded without them, so they are not checked.
-    excused: Vec<PathBuf>,
+    unusable_at_start: Vec<PathBuf>,
 }
 
 pub struct NextStart {
@@ -36,8 +36,8 @@ impl Start {
         // A pipe, such as that of a process substitution, can be read only once.
         let config = Config { file: config.file.clone().filter(|path| path.is_file()), ..config.clone() };
         let is_excused = |(_, path, check): &Input| !path.is_file() || check(path).is_err();
-        let excused = inputs(&config).into_iter().filter(is_excused).map(|(_, path, _)| path).collect();
-        Start { config, excused }
+        let unusable_at_start = inputs(&config).into_iter().filter(is_excused).map(|(_, path, _)| path).collect();
+        Start { config, unusable_at_start }
     }
 
     pub fn next(&self) -> NextStart {
@@ -57,7 +57,7 @@ impl Start {
         found.extend(pairs.filter_map(|(cert, key)| unusable("TLS", cert, check_certificate(cert, key))));
         for (setting, path, check) in inputs(config).into_iter().chain(new) {
             let is_special = path.exists() && !path.is_file();
-            if !is_special && !self.excused.contains(&path) {
+            if !is_special && !self.unusable_at_start.contains(&path) {
                 found.extend(unusable(setting, &path, check(&path)));
             }
         }

@@ -21,7 +21,7 @@ pub mod maintenance;
 pub mod registry;
 mod search;
 mod watch;
-mod watch_signs;
+mod watch_symptoms;
 
 use self::call::audited::Unlogged;
 use self::call::counted::{CountedRequest, compression_error};

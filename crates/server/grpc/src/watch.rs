@@ -10,7 +10,7 @@ use super::call::streams::{self, Requests, ResponseStream, Rest, Termination};
 use crate::framing;
 use crate::kv::throttle::Origin;
 use crate::large::{self, Batches, Part};
-use crate::watch_signs::Signs;
+use crate::watch_symptoms::WatchSymptoms;
 use access::{Credentials, WatchingUser};
 use admission::holdings::Watchers;
 use futures_util::{StreamExt, stream};
@@ -48,7 +48,7 @@ fn open(
     let caller = Origin { handle: &handle, credentials: &credentials, peer: &peer }.caller();
     // Boxed, since `unfold` moves it with every response.
     let session = Box::new(Session {
-        termination: Termination::of(&handle, request.metadata()).also_if_left_behind(&handle, request.metadata()),
+        termination: Termination::of(&handle, request.metadata()).or_when_left_behind(&handle, request.metadata()),
         stream: handle.watch_hub.open(&caller, &peer.account),
         watchers: handle.shared.sharing.overload.watchers_of(&caller, &peer.account),
         peer,
@@ -56,7 +56,7 @@ fn open(
         requests: Some(request.into_inner()),
         credentials,
         watcher: WatchingUser::default(),
-        signs: Signs::new(),
+        symptoms: WatchSymptoms::new(),
         epoch: handle.shared.auth.guard.epoch(),
         handle,
     });
@@ -119,13 +119,13 @@ struct Session {
     watcher: WatchingUser,
     /// The auth epoch at which the permissions of the watchers were checked.
     epoch: u64,
-    signs: Signs,
+    symptoms: WatchSymptoms,
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
         if self.stream.watcher_count() > 0 && self.handle.shared.published.status.has_leader() {
-            self.signs.note_cut(&self.handle);
+            self.symptoms.note_cut(&self.handle);
         }
     }
 }
@@ -155,7 +155,7 @@ impl Session {
                         self.watchers.reduce_to(self.stream.watcher_count());
                     }
                 }
-                self.signs.note_response();
+                self.symptoms.note_response();
                 return Ok(output);
             }
             if self.stream.has_met_damage() {
@@ -194,7 +194,7 @@ impl Session {
                 Ok(watcher) => self.watcher = watcher,
                 Err(refusal) => return self.stream.refuse(&go_error_text(&refusal)),
             }
-            self.signs.note_watcher(&self.handle, create);
+            self.symptoms.note_watcher(&self.handle, create);
         }
         self.stream.request(request);
     }

@@ -13,7 +13,7 @@ use node::repair::{StagedDb, reason_to_keep_offline};
 use peer::Dialing;
 use proto::etcdserverpb::Member;
 use proto::reports::IntegrityFacts;
-use runtime::service_manager::LongStart;
+use runtime::service_manager::StartTimeoutExtension;
 use telemetry::logging;
 use wal::aside::Reason;
 use wal::{MemberDir, WalError};
@@ -23,12 +23,12 @@ use crate::survey::Peers;
 
 /// Long enough for the others to start after a power failure, and to compare themselves. Then the process ends, so that
 /// its supervisor shows that something is wrong.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const REPAIR_WAIT_MAX: Duration = Duration::from_secs(30);
 pub const PAUSE: Duration = Duration::from_millis(500);
 
 /// Why the member stays as it is.
 #[derive(Debug, thiserror::Error)]
-pub enum Unrepaired {
+pub enum RepairFailure {
     #[error("its log can't be read either: {0}")]
     Log(#[from] WalError),
     #[error(transparent)]
@@ -44,7 +44,7 @@ pub async fn replace_database(
     dialing: Dialing,
     is_ahead: bool,
     callers: impl Fn() -> BTreeSet<String>,
-) -> Result<(), Unrepaired> {
+) -> Result<(), RepairFailure> {
     let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
     let known = LastKnown::read(&(Arc::new(RealDisk) as Arc<dyn Disk>), &dir)?;
     let reason = reason_to_keep_offline(&RealDisk, &dir, is_ahead).map_err(FetchError::from)?;
@@ -63,21 +63,23 @@ pub async fn replace_database(
         // Without a majority, nobody can end a pause. The others get some time to start.
         let is_stuck = !situation.has_other_majority() && own.repairs_in_last_day < REPAIRS_PER_DAY_MAX as i64;
         let donor = match situation.automatic_donor(config.automation.repairs_itself) {
-            Err(Obstacle::Paused) if is_stuck && began.elapsed() > PATIENCE / 2 => situation.donor(),
+            Err(Obstacle::Paused) if is_stuck && began.elapsed() > REPAIR_WAIT_MAX / 2 => situation.donor(),
             donor => donor,
         };
         let donor = donor.and_then(|donor| situation.has_all_writes(known.is_log_whole).map(|()| donor));
-        let failure: Unrepaired = match donor {
+        let failure: RepairFailure = match donor {
             Err(Obstacle::Paused) if is_stuck => Obstacle::Paused.into(),
             Ok(donor) => match fetch::fetch(&peers, &survey, donor, &dir, known.snapshot_index).await {
                 Ok(staged) => return Ok(install(staged, reason).await?),
                 Err(error @ (FetchError::Request(_) | FetchError::Refused(_))) => error.into(),
                 Err(error) => return Err(error.into()),
             },
-            Err(obstacle) if obstacle.may_pass() && survey.factless_ids.len() + 1 < members.len() => obstacle.into(),
+            Err(obstacle) if obstacle.is_transient() && survey.ids_without_facts.len() + 1 < members.len() => {
+                obstacle.into()
+            }
             Err(obstacle) => return Err(obstacle.into()),
         };
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > REPAIR_WAIT_MAX {
             return Err(failure);
         }
         if std::mem::replace(&mut logged, failure.to_string()) != logged {
@@ -88,7 +90,7 @@ pub async fn replace_database(
 }
 
 async fn install(staged: StagedDb, reason: Reason) -> Result<(), FetchError> {
-    let (index, _start) = (staged.index(), LongStart::begin());
+    let (index, _start) = (staged.index(), StartTimeoutExtension::begin());
     let install = move || Ok(staged.install_offline(wal::Options::default(), reason, crate::unix_secs())?);
     crate::repair::log_replaced(index, fetch::blocking(install).await?);
     Ok(())

@@ -13,7 +13,7 @@ use wal::MemberDir;
 use crate::lock;
 
 /// An idle member applies nothing, so a file that it has not opened after so many looks is foreign too.
-const IDLE_LOOKS_MAX: u32 = 3;
+const IDLE_CHECKS_MAX: u32 = 3;
 
 pub(crate) struct DirectoryWatch {
     log_dir: PathBuf,
@@ -43,7 +43,7 @@ struct OpenDatabase {
     /// The applied index when the file with its name was first seen not to be open.
     doubted_at: Option<u64>,
     /// The looks since then at which no snapshot was being installed.
-    idle_looks: u32,
+    idle_checks: u32,
 }
 
 /// What is missing. If several things are, it is the first of them.
@@ -105,8 +105,8 @@ impl DirectoryWatch {
             *open = OpenDatabase { identity: Some(found), ..OpenDatabase::default() };
             return false;
         }
-        open.idle_looks = if is_installing { 0 } else { open.idle_looks.saturating_add(1) };
-        applied_index > *open.doubted_at.get_or_insert(applied_index) || open.idle_looks > IDLE_LOOKS_MAX
+        open.idle_checks = if is_installing { 0 } else { open.idle_checks.saturating_add(1) };
+        applied_index > *open.doubted_at.get_or_insert(applied_index) || open.idle_checks > IDLE_CHECKS_MAX
     }
 
     pub fn is_log_gone(&self) -> bool {

@@ -12,7 +12,7 @@ use prost::Message;
 use proto::quoratepb::DatabaseRequest;
 use proto::raftpb::Snapshot;
 use proto::reports::IntegrityResponse;
-use runtime::service_manager::LongStart;
+use runtime::service_manager::StartTimeoutExtension;
 use telemetry::logging::{self, Value};
 use wal::MemberDir;
 use wal::aside::Reason;
@@ -73,7 +73,7 @@ pub(crate) async fn fetch(
     let database_bytes = response.database_bytes;
     let fields = [("donor", Value::id(donor)), ("size", human_bytes(database_bytes).into()), ("index", index.into())];
     logging::warn("fetching the database of another member", &fields);
-    let _start = LongStart::begin();
+    let _start = StartTimeoutExtension::begin();
     let dir = dir.clone();
     let mut staging = blocking(move || begin(&dir, database_bytes)).await?;
     let mut offset = 0;

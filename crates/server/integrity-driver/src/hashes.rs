@@ -12,7 +12,7 @@ use crate::survey::{Peers, Survey};
 const VERSION_MIN: Version = Version { major: 3, minor: 5, patch: 16 };
 
 #[derive(Default)]
-pub(crate) struct ToldHashes {
+pub(crate) struct ReportedHashes {
     /// By member.
     newest: BTreeMap<u64, CompactionHash>,
     /// The revision of this member's last compaction, as of the previous round.
@@ -20,7 +20,7 @@ pub(crate) struct ToldHashes {
     asked_revision: i64,
 }
 
-impl ToldHashes {
+impl ReportedHashes {
     /// Asks once for each compaction, and one round after it: a member that has not finished would hash all its keys anew.
     /// Returns the new answers, with `None` for each member that has given none.
     pub async fn update(&mut self, peers: &Peers, survey: &Survey, own_revision: i64) -> Vec<Option<CompactionHash>> {
@@ -32,7 +32,7 @@ impl ToldHashes {
         }
         self.asked_revision = revision;
         let answers =
-            join_all(survey.factless_ids.iter().map(|id| ask(peers, survey.url_of(*id), *id, revision))).await;
+            join_all(survey.ids_without_facts.iter().map(|id| ask(peers, survey.url_of(*id), *id, revision))).await;
         self.newest.extend(answers.iter().flatten().map(|hash| (hash.member_id, *hash)));
         answers
     }

@@ -196,7 +196,7 @@ impl IntegrityDriver {
     }
 
     /// Resolves with the damage once the applier is stalled and no other member could repair it.
-    pub async fn stalled_alone(&self) -> String {
+    pub async fn until_stalled_without_donor(&self) -> String {
         loop {
             let facts = self.facts();
             if facts.stalled && self.member.published.reader.view().members().len() == 1 {

@@ -15,7 +15,7 @@ use crate::survey::Survey;
 use crate::{IntegrityDriver, lock};
 
 /// How long the member may take to commit the entries that the donor had.
-const LOG_PATIENCE: Duration = Duration::from_secs(30);
+const LOG_WAIT_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
 /// See [`repair_steps::begin`].
 const PAUSED_ENTRIES_MAX: u64 = 500;
@@ -82,7 +82,7 @@ impl IntegrityDriver {
                 Step::AwaitLog(step) => step,
                 next => return Ok(next),
             };
-            if began.elapsed() > LOG_PATIENCE {
+            if began.elapsed() > LOG_WAIT_MAX {
                 return Err(FetchError::LogBehind(step.staged().index()));
             }
             sleep(POLL).await;

@@ -19,7 +19,7 @@ use wal::layout;
 
 use crate::directory::{identity, is_written};
 use crate::fetch::{self, FetchError};
-use crate::hashes::ToldHashes;
+use crate::hashes::ReportedHashes;
 use crate::survey::Survey;
 use crate::{IntegrityDriver, RepairOrder, lock, publish_verdict};
 
@@ -27,7 +27,7 @@ use crate::{IntegrityDriver, RepairOrder, lock, publish_verdict};
 const TICK: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 /// A member is in a hurry for so many ticks after its start, or after a snapshot has made it unverified.
-const HURRIED_TICKS: u32 = 10;
+const FAST_TICKS: u32 = 10;
 /// Within so many ticks, an unverified member has found out whether it differs from those that it can be compared with.
 const COMPARISON_TICKS: u32 = 6;
 /// See `IntegrityFacts::recent_index`.
@@ -70,9 +70,9 @@ struct Rounds<'a> {
     has_failed_to_store: bool,
     /// The file of the database in the last round.
     database: Option<(u64, u64)>,
-    hashes: ToldHashes,
+    hashes: ReportedHashes,
     began: Instant,
-    hurried_ticks: u32,
+    fast_ticks_left: u32,
     was_fit: bool,
     retry_at: Instant,
     retry_pause: Duration,
@@ -86,9 +86,9 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
         keeper: Keeper::resume(&RealDisk, &driver.dir, &driver.facts()),
         has_failed_to_store: false,
         database: identity(&driver.dir.db()).ok(),
-        hashes: ToldHashes::default(),
+        hashes: ReportedHashes::default(),
         began,
-        hurried_ticks: HURRIED_TICKS,
+        fast_ticks_left: FAST_TICKS,
         was_fit: true,
         retry_at: began,
         retry_pause: TICK,
@@ -106,14 +106,14 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
         };
         let own = driver.facts();
         if std::mem::replace(&mut was_verified, own.verified) && !own.verified {
-            rounds.hurried_ticks = HURRIED_TICKS;
+            rounds.fast_ticks_left = FAST_TICKS;
         }
         let is_urgent = order.is_some() || is_wanted || !integrity::is_fit(&own) || !own.differing_ids.is_empty();
-        if !is_urgent && rounds.hurried_ticks == 0 && Instant::now() < due_at {
+        if !is_urgent && rounds.fast_ticks_left == 0 && Instant::now() < due_at {
             continue;
         }
         due_at = Instant::now() + INTERVAL;
-        rounds.hurried_ticks = rounds.hurried_ticks.saturating_sub(1);
+        rounds.fast_ticks_left = rounds.fast_ticks_left.saturating_sub(1);
         let survey = rounds.compare().await;
         if let Some(donor) = rounds.choose_donor(&survey, order) {
             rounds.repair(&survey, donor).await;
@@ -153,11 +153,11 @@ impl Rounds<'_> {
         let all: Vec<IntegrityFacts> =
             survey.others.iter().chain([&own]).cloned().chain(self.unopened(&survey)).collect();
         let now = self.began.elapsed();
-        let verdict = self.keeper.judge.update(own.id, &survey.members, &all, &survey.factless_ids, now);
+        let verdict = self.keeper.judge.update(own.id, &survey.members, &all, &survey.ids_without_facts, now);
         if verdict.verifies && !own.verified {
             self.set_verified(&own).await;
         }
-        self.hurried_ticks = self.hurried_ticks.max(u32::from(verdict.has_suspicion));
+        self.fast_ticks_left = self.fast_ticks_left.max(u32::from(verdict.has_suspicion));
         let earlier_differing_ids = own.differing_ids;
         let own = {
             let mut facts = lock(&driver.facts);
@@ -211,7 +211,7 @@ impl Rounds<'_> {
     /// A member that is silent keeps its last answer. If it returns as etcd, its check skips the compactions without a hash.
     async fn note_needs_for_hashes(&self, survey: &Survey) {
         let told = survey.others.iter().map(|facts| (facts.id, !facts.needs_no_hashes));
-        let needs = Vec::from_iter(told.chain(survey.factless_ids.iter().map(|id| (*id, true))));
+        let needs = Vec::from_iter(told.chain(survey.ids_without_facts.iter().map(|id| (*id, true))));
         let call = self.driver.member.call_applier(move |applier| {
             needs.into_iter().for_each(|(id, needs_hashes)| applier.note_need_for_hashes(id, needs_hashes));
         });
@@ -288,7 +288,7 @@ impl Rounds<'_> {
         self.forget_replaced_data();
         lock(&driver.facts).repairing = false;
         let Err(error) = outcome else {
-            self.hurried_ticks = HURRIED_TICKS;
+            self.fast_ticks_left = FAST_TICKS;
             self.retry_pause = TICK;
             return self.note_obstacle(None, false);
         };

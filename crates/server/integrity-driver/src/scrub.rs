@@ -59,7 +59,7 @@ pub(crate) fn run(driver: &IntegrityDriver, renewals: &mpsc::Sender<Renewal>) {
 }
 
 /// Tests that damage the files of a running member can't wait for hours.
-fn may_rest() -> Result<(), String> {
+fn scrub_pause_failpoint() -> Result<(), String> {
     failpoint::fail!("betweenScrubs", std::convert::identity);
     Ok(())
 }
@@ -75,7 +75,11 @@ impl Scrub<'_> {
             let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
             lock(&self.driver.facts).repairs_in_last_day = repairs_in_last_day;
             let has_new_damage = self.is_log_sound && self.driver.needed_segments().is_err_and(|it| it.is_damage());
-            if may_rest().is_err() || Instant::now() >= end || repairs != self.driver.repairs() || has_new_damage {
+            if scrub_pause_failpoint().is_err()
+                || Instant::now() >= end
+                || repairs != self.driver.repairs()
+                || has_new_damage
+            {
                 return Ok(());
             }
         }
@@ -198,7 +202,7 @@ impl Scrub<'_> {
                 return Err(Ended);
             }
             if Instant::now() >= look_at {
-                self.look_at_directory();
+                self.check_directory();
             }
             // Files at the same paths would not be this member's.
             if Instant::now() >= end && !self.is_lost() {
@@ -211,12 +215,12 @@ impl Scrub<'_> {
         !lock(&self.driver.facts).lost_directory.is_empty()
     }
 
-    fn look_at_directory(&mut self) {
+    fn check_directory(&mut self) {
         self.looked_at = Instant::now();
         let lost = self.find_lost_path().map(|path| path.display().to_string()).unwrap_or_default();
         let was_lost = !std::mem::replace(&mut lock(&self.driver.facts).lost_directory, lost.clone()).is_empty();
         if lost.is_empty() {
-            self.look_at_kept_copies();
+            self.check_kept_copies();
         }
         if was_lost != lost.is_empty() {
             return;
@@ -254,7 +258,7 @@ impl Scrub<'_> {
         }
     }
 
-    fn look_at_kept_copies(&self) {
+    fn check_kept_copies(&self) {
         let IntegrityDriver { dir, facts, .. } = self.driver;
         let kept = dir.kept(&RealDisk);
         if kept.iter().any(|kept| kept.reason.is_precaution()) {

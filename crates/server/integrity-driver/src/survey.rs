@@ -25,15 +25,15 @@ pub(crate) struct Peers {
 pub(crate) struct Survey {
     pub members: Vec<Member>,
     pub others: Vec<IntegrityFacts>,
-    /// See [`Situation::factless_ids`].
-    pub factless_ids: Vec<u64>,
+    /// See [`Situation::ids_without_facts`].
+    pub ids_without_facts: Vec<u64>,
     /// The URL at which each member has answered.
     urls: Vec<(u64, String)>,
 }
 
 impl Survey {
     pub fn situation<'a>(&'a self, own: &'a IntegrityFacts) -> Situation<'a> {
-        Situation { own, members: &self.members, others: &self.others, factless_ids: &self.factless_ids }
+        Situation { own, members: &self.members, others: &self.others, ids_without_facts: &self.ids_without_facts }
     }
 
     /// Empty if the member has not answered.
@@ -56,7 +56,7 @@ impl Peers {
             survey.urls.push((id, url));
             match facts {
                 Some(facts) => survey.others.push(facts),
-                None => survey.factless_ids.push(id),
+                None => survey.ids_without_facts.push(id),
             }
         }
         Survey { members, ..survey }

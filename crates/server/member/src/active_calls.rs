@@ -16,7 +16,7 @@ impl ActiveCalls {
         ActiveCall(self.clone())
     }
 
-    pub fn is_one(&self) -> bool {
+    pub fn is_single_call(&self) -> bool {
         self.0.load(Ordering::Relaxed) == 1
     }
 }

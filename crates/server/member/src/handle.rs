@@ -147,7 +147,7 @@ impl MemberHandle {
         let mut reply = attempt().await?;
         while matches!(reply, Reply::Node(NodeResponse::Lost)) {
             let deadline = began + self.shared.settings.limits.request_timeout;
-            if crate::departure::has_caller_gone() || Instant::now() >= deadline {
+            if crate::caller_gone::has_caller_gone() || Instant::now() >= deadline {
                 return Err(ClientError::TimeoutDueToLeaderFail);
             }
             // Boxed, so that the timer does not become part of every write.

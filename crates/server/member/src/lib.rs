@@ -8,10 +8,10 @@
 pub mod active_calls;
 mod applier;
 pub mod archiver;
+pub mod caller_gone;
 pub mod cleanups;
 mod committer;
 pub mod context;
-pub mod departure;
 pub mod driver;
 pub mod failure;
 pub mod granted_locks;

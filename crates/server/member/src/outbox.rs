@@ -84,7 +84,7 @@ impl Outbox {
             (self.shared.queues.pending_replies.wait(self.thread, ticket), Instant::now())
         });
         // If the driver has ended, the pending replies resolve to an error.
-        let _ended = self.shared.queues.inbox.submit_requests(events, self.active_calls.is_one());
+        let _ended = self.shared.queues.inbox.submit_requests(events, self.active_calls.is_single_call());
         let Some((waiting, began)) = read_index else { return };
         let outcome = outcome(waiting.await).map(drop);
         if let Some(slow) = self.shared.settings.limits.slow(began.elapsed(), Duration::ZERO) {

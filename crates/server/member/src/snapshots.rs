@@ -7,7 +7,7 @@ use admission::snapshot_pace::SnapshotPace;
 use bytes::Bytes;
 use mvcc::SnapshotChunks;
 use node::IncomingDb;
-use runtime::service_manager::LongStart;
+use runtime::service_manager::StartTimeoutExtension;
 use state::StateReader;
 use std::io;
 use std::sync::Arc;
@@ -93,12 +93,12 @@ const MAKE_ROOM_BYTES: usize = 64 << 20;
 pub struct SnapshotWriter {
     receiving: Option<IncomingDb>,
     bytes_since_room: usize,
-    _start: LongStart,
+    _start: StartTimeoutExtension,
 }
 
 impl SnapshotWriter {
     pub fn new(receiving: IncomingDb) -> SnapshotWriter {
-        SnapshotWriter { receiving: Some(receiving), bytes_since_room: 0, _start: LongStart::begin() }
+        SnapshotWriter { receiving: Some(receiving), bytes_since_room: 0, _start: StartTimeoutExtension::begin() }
     }
 }
 

@@ -5,7 +5,7 @@ use crate::datagrams::{self, DatagramSocket};
 use config::DnsConfig;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use registry::dns::{Fate, Options, Transport, Zones};
+use registry::dns::{Options, ResponseKind, Transport, Zones};
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -43,10 +43,10 @@ impl SharedZones {
     fn respond(&self, request: &[u8], transport: Transport, random: &mut SmallRng) -> Option<Vec<u8>> {
         let response = self.read().respond(request, transport, random);
         self.metrics.dns_requests.inc();
-        match Fate::of(response.as_deref()) {
-            Fate::Answered => {}
-            Fate::Truncated => self.metrics.dns_truncated.inc(),
-            Fate::Refused => self.metrics.dns_refused.inc(),
+        match ResponseKind::of(response.as_deref()) {
+            ResponseKind::Answered => {}
+            ResponseKind::Truncated => self.metrics.dns_truncated.inc(),
+            ResponseKind::Refused => self.metrics.dns_refused.inc(),
         }
         response
     }

@@ -91,22 +91,22 @@ impl Drop for Signals {
         let mut dispatch = dispatch();
         dispatch.listeners -= 1;
         if let Some(signal) = self.unseen() {
-            dispatch.end_if_unheard(signal);
+            dispatch.exit_if_unhandled(signal);
         }
     }
 }
 
 impl Dispatch {
-    fn end_if_unheard(&self, signal: Signal) {
+    fn exit_if_unhandled(&self, signal: Signal) {
         if self.listeners == 0 && !self.is_stopping {
             self.last_task.iter().for_each(|task| task());
-            end_by(signal);
+            exit_by_signal(signal);
         }
     }
 }
 
 /// Sets what is done before a signal ends the process between two [`Signals`].
-pub fn before_unheard_signal(task: impl Fn() + Send + 'static) {
+pub fn before_unhandled_signal(task: impl Fn() + Send + 'static) {
     dispatch().last_task = Some(Box::new(task));
 }
 
@@ -125,7 +125,7 @@ fn start_thread() -> io::Result<()> {
                 _ = interrupt.recv() => Signal::Interrupt,
             };
             let dispatch = dispatch();
-            dispatch.end_if_unheard(signal);
+            dispatch.exit_if_unhandled(signal);
             dispatch.received.send_replace(Some(signal));
         }
     };
@@ -145,14 +145,14 @@ pub fn ignore_user_signal() {
 }
 
 /// Lets the next SIGINT end the process at once.
-pub fn end_at_next_interrupt() {
+pub fn exit_at_next_interrupt() {
     cli::signals::terminate_on_next(libc::SIGINT);
 }
 
 /// Ends the process by the signal that stopped it, so that its parent sees the cause. Process 1 does not end by signals
 /// and exits with code 0 instead.
 #[expect(unsafe_code, reason = "signal dispositions have no safe interface in the standard library")]
-pub fn end_by(signal: Signal) -> ! {
+pub fn exit_by_signal(signal: Signal) -> ! {
     if std::process::id() != 1 {
         telemetry::logging::flush();
         // SAFETY: the default disposition replaces the runtime's handler; nothing runs here after the signal.

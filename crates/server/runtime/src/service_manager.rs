@@ -12,19 +12,19 @@ use std::time::Duration;
 use config::go_io_text;
 use telemetry::logging::lines;
 
-/// How often a [`LongStart`] asks for more time, and for how much. That must also cover the installation of a large database.
+/// How often a [`StartTimeoutExtension`] asks for more time, and for how much. That must also cover the installation of a large database.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(5);
 const EXTENSION: Duration = Duration::from_secs(600);
 
 static IS_READY: AtomicBool = AtomicBool::new(false);
 
 /// While this exists, the service manager does not give up a start. It would begin a long transfer anew for ever.
-pub struct LongStart {
+pub struct StartTimeoutExtension {
     _ends_thread: Sender<()>,
 }
 
-impl LongStart {
-    pub fn begin() -> LongStart {
+impl StartTimeoutExtension {
+    pub fn begin() -> StartTimeoutExtension {
         let (sender, dropped) = mpsc::channel();
         if let Some(path) = std::env::var_os("NOTIFY_SOCKET").filter(|_| !IS_READY.load(Ordering::Relaxed)) {
             let extend = move || loop {
@@ -37,7 +37,7 @@ impl LongStart {
             // Without the thread, the start only has its usual time.
             drop(crate::spawn("long-start", extend));
         }
-        LongStart { _ends_thread: sender }
+        StartTimeoutExtension { _ends_thread: sender }
     }
 }
 

@@ -115,7 +115,7 @@ pub enum JoinError {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RepairError {
     #[error(transparent)]
-    Database(#[from] integrity_driver::before_start::Unrepaired),
+    Database(#[from] integrity_driver::before_start::RepairFailure),
     #[error(transparent)]
     Obstacle(#[from] integrity::repair::Obstacle),
     #[error("no address of --join leads to a working cluster that lists this member")]

@@ -36,7 +36,7 @@ pub(super) fn healthy_voters_removed(evidence: &mut Evidence) -> Vec<Objection> 
             continue;
         }
         for id in before.iter().filter(|id| !state.members.contains_key(id) && !cluster.removals.contains(id)) {
-            if evidence.record.home_of(state.cluster, *id).is_some_and(is_healthy) {
+            if evidence.record.data_dir_of(state.cluster, *id).is_some_and(is_healthy) {
                 let host = cluster.latest.members[id].host;
                 let detail = format!("m{host} ({id:x}) was removed from {}", cluster.latest.member_names());
                 objections.push(Objection { subject: id.to_string(), detail });
@@ -50,7 +50,7 @@ pub(super) fn majorities_lost(evidence: &mut Evidence) -> Vec<Objection> {
     let mut objections = Vec::new();
     for (cluster, state) in changes(evidence) {
         let is_lost = |id: &u64| {
-            let runs = evidence.record.home_of(state.cluster, *id).is_some_and(|home| home.process.is_some());
+            let runs = evidence.record.data_dir_of(state.cluster, *id).is_some_and(|home| home.process.is_some());
             let is_silent = cluster.heard_at.get(id).is_some_and(|at| *at + NOTICED_AFTER < evidence.record.looked_at);
             let answers_now = evidence.look.members().any(|(_, member)| member.id == *id);
             !runs && is_silent && !answers_now

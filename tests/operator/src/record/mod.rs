@@ -102,7 +102,7 @@ impl Record {
     }
 
     /// The machine that has the directory of this member, and on which the member belongs.
-    pub fn home_of(&self, cluster: u64, id: u64) -> Option<&MachineRecord> {
+    pub fn data_dir_of(&self, cluster: u64, id: u64) -> Option<&MachineRecord> {
         let is_home = |(machine, record): &(&Machine, &MachineRecord)| {
             let is_named_right = record.host == **machine;
             let owner = record.disk.owner.as_ref().filter(|owner| owner.cluster == cluster && owner.id == id);
@@ -115,10 +115,10 @@ impl Record {
     /// members that lag, and if a learner that is not usable was promoted after the last look.
     pub fn has_majority(&self, cluster: u64, is_usable: impl Fn(&MachineRecord) -> bool) -> bool {
         let latest = &self.clusters[&cluster].latest;
-        let is_present = |id: &u64| self.home_of(cluster, *id).is_some_and(&is_usable);
+        let is_present = |id: &u64| self.data_dir_of(cluster, *id).is_some_and(&is_usable);
         let mut at_worst = latest.voters();
         at_worst.extend(latest.members.keys().filter(|id| !is_present(id)));
-        let homes = latest.voters().into_iter().filter_map(|id| self.home_of(cluster, id));
+        let homes = latest.voters().into_iter().filter_map(|id| self.data_dir_of(cluster, id));
         let own_lists = homes.filter_map(|home| Some(&home.disk.owner.as_ref()?.voters));
         let is_majority = |voters: &BTreeSet<u64>| 2 * voters.iter().filter(|id| is_present(id)).count() > voters.len();
         own_lists.chain([&at_worst]).all(is_majority)

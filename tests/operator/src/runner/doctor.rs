@@ -36,7 +36,7 @@ impl Runner<'_> {
         let mut troubles = Vec::new();
         for (via, state) in &members {
             for id in state.voters() {
-                let Some(machine) = self.record.home_of(state.cluster, id).map(|home| home.host) else { continue };
+                let Some(machine) = self.record.data_dir_of(state.cluster, id).map(|home| home.host) else { continue };
                 let failing_since = self.backend.service(machine).failing_since;
                 troubles.extend(failing_since.filter(|since| *since + NOTICED_AFTER <= self.now()).map(|since| {
                     Trouble {

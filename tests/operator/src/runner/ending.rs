@@ -85,7 +85,7 @@ impl Runner<'_> {
     fn is_whole(&self, cluster: u64) -> bool {
         let record = &self.record.clusters[&cluster];
         let voters = record.latest.voters();
-        let is_ready = |id: &u64| self.record.home_of(cluster, *id).is_some_and(MachineRecord::is_ready);
+        let is_ready = |id: &u64| self.record.data_dir_of(cluster, *id).is_some_and(MachineRecord::is_ready);
         // Whether the stored size is the right one is a check of its own.
         let has_size = record.latest.size.is_none_or(|size| size == voters.len());
         has_size && voters.iter().all(is_ready)
@@ -167,7 +167,7 @@ impl Runner<'_> {
         let members = self.record.clusters[&cluster].latest.members.clone();
         let homes: Machines = members
             .iter()
-            .filter(|(id, _)| self.record.home_of(cluster, **id).is_some())
+            .filter(|(id, _)| self.record.data_dir_of(cluster, **id).is_some())
             .map(|(_, it)| it.host)
             .collect();
         let mut wanted = self.running();

@@ -51,7 +51,7 @@ pub(super) struct Faults {
     /// The value of `operations` at which the power fails.
     pub(super) cut_at: Option<u64>,
     /// Whether the power has failed.
-    pub(super) dark: bool,
+    pub(super) is_power_off: bool,
     pub(super) planned: Vec<Fault>,
     pub(super) capacity: Option<u64>,
     pub(super) read_only: bool,
@@ -76,7 +76,7 @@ pub(super) fn power_is_gone() -> io::Error {
 impl Faults {
     /// Counts an operation and determines its outcome.
     pub(super) fn begin(&mut self, operation: Operation) -> io::Result<Turn> {
-        if self.dark {
+        if self.is_power_off {
             return Err(power_is_gone());
         }
         match operation {
@@ -92,7 +92,7 @@ impl Faults {
             return Err(io::Error::from_raw_os_error(libc::EROFS));
         }
         if self.cut_at == Some(self.operations) {
-            self.dark = true;
+            self.is_power_off = true;
             return Ok(Turn::Last);
         }
         self.operations += 1;

@@ -25,7 +25,7 @@ impl MemFile {
             Err(error) => {
                 let mut guard = self.disk.machine();
                 let machine = &mut *guard;
-                if machine.epoch == self.disk.epoch && !machine.faults.dark {
+                if machine.epoch == self.disk.epoch && !machine.faults.is_power_off {
                     machine.tree.file_mut(self.ino)?.content.fail_sync(&mut machine.rng);
                 }
                 return Err(error);

@@ -83,7 +83,7 @@ impl MemDisk {
 
     fn restart(&self, mut machine: MutexGuard<'_, Machine>) -> MemDisk {
         machine.epoch += 1;
-        machine.faults.dark = false;
+        machine.faults.is_power_off = false;
         machine.faults.cut_at = None;
         machine.faults.planned.clear();
         machine.recount();
@@ -108,7 +108,7 @@ impl MemDisk {
 
     /// Whether a planned power failure has occurred.
     pub fn is_cut(&self) -> bool {
-        self.machine().faults.dark
+        self.machine().faults.is_power_off
     }
 
     /// The number of successful modifying operations (writes, syncs, changes of names) since the disk was created.

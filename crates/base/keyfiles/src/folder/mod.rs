@@ -40,11 +40,11 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
             return name.as_encoded_bytes().starts_with(b"..") || name == STAGING;
         }
         let key = || path.strip_prefix(root).map(names::key_of);
-        gaps.hidden.extend(names::is_worth_mention(name).then(key).into_iter().flatten());
+        gaps.hidden.extend(names::may_be_meant_as_key(name).then(key).into_iter().flatten());
         gaps.ignored.extend(names::is_ignored(name).then(key).into_iter().flatten());
         names::is_ignored(name)
     };
-    for entry in entries_but(WalkDir::new(root).follow_links(true), is_ignored) {
+    for entry in entries_except(WalkDir::new(root).follow_links(true), is_ignored) {
         let entry = entry.map_err(|error| walk_error(root, &error))?;
         let path = entry.path().strip_prefix(root).expect("invariant: the walk stays below its root");
         let failed = |error| Error::of_path(path, io_error_text(&error));
@@ -72,10 +72,10 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
 
 /// All below the root that belongs to keys, each folder before its content.
 fn entries(walk: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
-    entries_but(walk, |path| path.file_name().is_some_and(names::is_ignored))
+    entries_except(walk, |path| path.file_name().is_some_and(names::is_ignored))
 }
 
-fn entries_but(
+fn entries_except(
     walk: WalkDir,
     mut is_ignored: impl FnMut(&Path) -> bool,
 ) -> impl Iterator<Item = walkdir::Result<DirEntry>> {

@@ -29,7 +29,7 @@ pub fn is_ignored(name: &OsStr) -> bool {
 }
 
 /// Whether an ignored file may be meant as a key, as `.env` may.
-pub fn is_worth_mention(name: &OsStr) -> bool {
+pub fn may_be_meant_as_key(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.')
         && ![".git", ".gitignore", ".gitattributes", ".gitmodules", ".gitkeep", ".DS_Store"].contains(&&*name)

@@ -229,7 +229,7 @@ impl Writer {
         let Some(time) = passed else { return };
         self.context.archive.verified = time;
         if let Role::Writing(session) = &mut self.role {
-            session.owes_piece = true;
+            session.is_piece_required = true;
         }
     }
 
@@ -270,7 +270,7 @@ impl Writer {
             self.take_over(member, applied, now)?;
             match &self.role {
                 // A member that has just taken over has yet to show that it can write.
-                Role::Writing(session) if session.owes_piece => {}
+                Role::Writing(session) if session.is_piece_required => {}
                 Role::Writing(session) => session.succeeded(&mut self.context),
                 Role::StandingBy { .. } => self.context.recovered(),
             }

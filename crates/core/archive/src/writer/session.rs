@@ -20,7 +20,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 /// What exists only from a takeover until the member stands by again.
 pub(super) struct Session {
     /// The next piece is due even if it is empty.
-    pub owes_piece: bool,
+    pub is_piece_required: bool,
     staged: Option<StagedPiece>,
     turn: Turn,
     pub upload: Option<Upload>,
@@ -64,7 +64,7 @@ pub(super) enum PieceKind {
 impl Session {
     /// The first piece tells the other members of the new writer.
     pub fn new() -> Session {
-        Session { owes_piece: true, staged: None, turn: Turn::Piece, upload: None, expired: VecDeque::new() }
+        Session { is_piece_required: true, staged: None, turn: Turn::Piece, upload: None, expired: VecDeque::new() }
     }
 
     /// Goes on with what an earlier step could not finish; `None` if nothing is left of it.
@@ -125,7 +125,7 @@ impl Session {
     }
 
     fn is_piece_due(&self, context: &Context, now: Now) -> bool {
-        self.owes_piece
+        self.is_piece_required
             || context.lag(now).is_some_and(|lag| lag >= PIECE_DELAY)
             || (self.upload.is_some() && context.archive.silence(now) >= HEARTBEAT_INTERVAL)
     }
@@ -173,7 +173,7 @@ impl Session {
         }
         let content = context.objects.seal(&format::piece_name(header.number), &header, body, member.random());
         self.staged = Some(StagedPiece { header, content, kind });
-        self.owes_piece = false;
+        self.is_piece_required = false;
     }
 
     /// Sends the staged piece, if there is one.

@@ -89,7 +89,7 @@ impl Writer {
     /// Starts to write if this member stands by and it is its turn. The archive must have been read just before.
     pub(super) fn take_over(&mut self, member: &mut dyn Member, applied: Mark, now: Now) -> Result<()> {
         let Writer { role: Role::StandingBy { behind_since }, context } = self else { return Ok(()) };
-        if !context.is_own_turn(member, now) {
+        if !context.may_take_over(member, now) {
             *behind_since = None;
             return Ok(());
         }
@@ -119,7 +119,7 @@ fn wait_while_behind(member: &dyn Member, head: &PieceHeader, applied: Mark, wai
 }
 
 impl Context {
-    fn is_own_turn(&self, member: &dyn Member, now: Now) -> bool {
+    fn may_take_over(&self, member: &dyn Member, now: Now) -> bool {
         let silence = self.archive.silence(now);
         let is_late = self.overdue(member, now).is_some_and(|overdue| overdue.min(silence) >= SILENCE_MAX);
         let lacks_snapshot = self.archive.needs_snapshot() && silence >= SNAPSHOT_SILENCE_MAX;

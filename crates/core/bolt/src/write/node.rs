@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// Whether it is a leaf of large values, which [`Node::split`] would separate from any neighbour again.
-    pub(crate) fn stays_apart(&self, page_size: usize) -> bool {
+    pub(crate) fn has_only_large_values(&self, page_size: usize) -> bool {
         matches!(self, Node::Leaf(items) if items.iter().all(|item| item.size() >= OWN_LEAF_PAGES_MIN * page_size))
     }
 
@@ -315,6 +315,6 @@ mod tests {
     #[test]
     fn only_a_leaf_of_large_values_stays_apart() {
         let nodes = [leaf(&[32 * 1024]), leaf(&[32 * 1024 - 1]), leaf(&[40_000, 30]), branch(&[32 * 1024])];
-        assert_eq!(nodes.map(|node| node.stays_apart(1024)), [true, false, false, false]);
+        assert_eq!(nodes.map(|node| node.has_only_large_values(1024)), [true, false, false, false]);
     }
 }

@@ -374,8 +374,9 @@ impl<'a> TreeEditor<'a> {
         if !is_sparse && shrunk.size() > page_size / 2 {
             return false;
         }
-        let is_worth =
-            |other: &Node| (is_sparse && !other.stays_apart(page_size)) || shrunk.size() + other.size() <= page_size;
+        let is_worth = |other: &Node| {
+            (is_sparse && !other.has_only_large_values(page_size)) || shrunk.size() + other.size() <= page_size
+        };
         match other {
             EditedChild::Changed { node, .. } => is_worth(node),
             EditedChild::Unchanged(entry) => match self.load(entry.child) {

@@ -196,12 +196,12 @@ impl Connection {
             error: None,
             config,
         };
-        connection.greet();
+        connection.send_preface();
         connection
     }
 
     /// Sends this side's settings and enlarges the window of the connection.
-    fn greet(&mut self) {
+    fn send_preface(&mut self) {
         const MAX_CONCURRENT_STREAMS: u16 = 3;
         const INITIAL_WINDOW_SIZE: u16 = 4;
         const MAX_HEADER_LIST_SIZE: u16 = 6;

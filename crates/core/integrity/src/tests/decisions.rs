@@ -68,7 +68,7 @@ fn a_snapshot_replaces_a_database_without_a_copy_only_if_nothing_can_be_lost() {
 #[test]
 fn a_member_trusts_its_own_verdict_about_itself_and_waits_only_for_senders_with_digests() {
     let senders = |own: &IntegrityFacts, others: &[IntegrityFacts]| {
-        let situation = Situation { own, members: &members(4), others, factless_ids: &[4] };
+        let situation = Situation { own, members: &members(4), others, ids_without_facts: &[4] };
         Senders::of(&situation, &Judge::default(), Duration::ZERO)
     };
     let blaming = IntegrityFacts { outvoted_ids: vec![1], ..verified(2) };
@@ -89,7 +89,7 @@ fn a_requested_repair_needs_a_directory_and_a_donor_that_nobody_blames() {
         (&own, 1, vec![], Err(Obstacle::Alone)),
         (&without_directory(own.clone()), 3, vec![verified(2)], Err(Obstacle::LostDirectory)),
     ] {
-        let situation = Situation { own, members: &members(count), others: &others, factless_ids: &[] };
+        let situation = Situation { own, members: &members(count), others: &others, ids_without_facts: &[] };
         assert_eq!(situation.donor(), expected);
         // To turn automatic repairs on would not help a member that is alone.
         assert_eq!(
@@ -104,7 +104,7 @@ fn at_the_same_index_another_member_knows_better_whether_repairs_are_paused() {
     for (own_paused, other_paused) in [(true, false), (false, true)] {
         let own = IntegrityFacts { paused: own_paused, ..damaged(facts(1, 0)) };
         let others = [IntegrityFacts { paused: other_paused, ..verified(2) }];
-        let situation = Situation { own: &own, members: &members(2), others: &others, factless_ids: &[] };
+        let situation = Situation { own: &own, members: &members(2), others: &others, ids_without_facts: &[] };
         assert_eq!(situation.automatic_donor(true), if other_paused { Err(Obstacle::Paused) } else { Ok(2) });
     }
 }
@@ -112,14 +112,16 @@ fn at_the_same_index_another_member_knows_better_whether_repairs_are_paused() {
 #[test]
 fn only_obstacles_that_depend_on_other_members_pass_by_themselves() {
     use Obstacle::*;
-    assert!([NoDonor, NoSoundMajority, LogInDoubt, Waits(2)].iter().all(Obstacle::may_pass));
-    assert!(![TurnedOff, Paused, CameBack, OldCopies, LostDirectory, Differs, Alone].iter().any(Obstacle::may_pass));
+    assert!([NoDonor, NoSoundMajority, LogInDoubt, Waits(2)].iter().all(Obstacle::is_transient));
+    assert!(
+        ![TurnedOff, Paused, CameBack, OldCopies, LostDirectory, Differs, Alone].iter().any(Obstacle::is_transient)
+    );
 }
 
 #[test]
 fn a_log_that_may_be_an_older_copy_needs_a_majority_of_other_voters_with_their_files() {
     let learner = Member { id: 9, is_learner: true, ..Member::default() };
-    for (voters, others, factless_ids, has_majority) in [
+    for (voters, others, ids_without_facts, has_majority) in [
         (3, vec![facts(2, 0), damaged(facts(3, 0))], vec![], true),
         (3, vec![facts(2, 0)], vec![3], true),
         (3, vec![facts(2, 0), facts(9, 0)], vec![], false),
@@ -131,8 +133,8 @@ fn a_log_that_may_be_an_older_copy_needs_a_majority_of_other_voters_with_their_f
     ] {
         let members = [members(voters), vec![learner.clone()]].concat();
         let situation =
-            Situation { own: &facts(1, 0), members: &members, others: &others, factless_ids: &factless_ids };
-        assert_eq!(situation.has_other_majority(), has_majority, "{voters} voters, {others:?}, {factless_ids:?}");
+            Situation { own: &facts(1, 0), members: &members, others: &others, ids_without_facts: &ids_without_facts };
+        assert_eq!(situation.has_other_majority(), has_majority, "{voters} voters, {others:?}, {ids_without_facts:?}");
         assert_eq!(situation.has_all_writes(false), has_majority.then_some(()).ok_or(Obstacle::LogInDoubt));
         assert_eq!(situation.has_all_writes(true), Ok(()));
     }
@@ -140,8 +142,8 @@ fn a_log_that_may_be_an_older_copy_needs_a_majority_of_other_voters_with_their_f
 
 #[test]
 fn members_of_etcd_count_for_a_rejoin_and_members_in_doubt_do_not() {
-    let decide = |others: &[IntegrityFacts], factless_ids: &[u64], is_enabled| {
-        Situation { own: &facts(1, 0), members: &members(3), others, factless_ids }.may_rejoin(is_enabled, true)
+    let decide = |others: &[IntegrityFacts], ids_without_facts: &[u64], is_enabled| {
+        Situation { own: &facts(1, 0), members: &members(3), others, ids_without_facts }.may_rejoin(is_enabled, true)
     };
     assert_eq!(decide(&[], &[2, 3], true), Ok(()));
     assert_eq!(decide(&[], &[2, 3], false), Err(Obstacle::TurnedOff));
@@ -156,7 +158,7 @@ fn a_damaged_leader_hands_over_to_fit_members_that_nobody_blames() {
     let own = IntegrityFacts { outvoted_ids: vec![4, 6], ..damaged(verified(1)) };
     let others = [facts(2, 0), damaged(verified(3)), verified(4)];
     assert_eq!(
-        Situation { own: &own, members: &members(7), others: &others, factless_ids: &[5, 6] }.successors(),
+        Situation { own: &own, members: &members(7), others: &others, ids_without_facts: &[5, 6] }.successors(),
         [2, 5]
     );
 }

@@ -135,7 +135,10 @@ fn free_pages_count_for_the_size_but_hardly_for_the_quota() {
     let (size, in_use, free) = (image.size(), image.size_in_use(), image.layers.file.free_bytes());
     assert!(free > 2 * MIB && stats.pending_pages > 0, "{stats:?}");
     assert_eq!(in_use + free + stats.pending_pages * stats.page_size, size);
-    assert_eq!((image.lasting_size(), image.expected_size(), image.needed_size()), (size, size, in_use + MIB));
+    assert_eq!(
+        (image.size_without_defragmentation(), image.expected_size(), image.needed_size()),
+        (size, size, in_use + MIB)
+    );
 
     put_each(&mut store, [0], 1 << 20);
     assert_eq!(store.image().expected_size(), size, "the value fits into the free pages");
@@ -148,7 +151,7 @@ fn free_pages_count_for_the_size_but_hardly_for_the_quota() {
 fn room_that_a_defragmentation_borrows_does_not_count_until_it_is_abandoned() {
     let mut store = new_store();
     let size = store.image().size();
-    let sizes = |image: &Image| [image.lasting_size(), image.expected_size(), image.needed_size()];
+    let sizes = |image: &Image| [image.size_without_defragmentation(), image.expected_size(), image.needed_size()];
     store.image.borrowed_bytes = 4096;
     assert_eq!(sizes(store.image()), [size - 4096; 3]);
     store.abandon_shrinking();

@@ -162,14 +162,15 @@ impl Image {
     }
 
     /// Like [`Image::size`], without the room that a defragmentation takes for a while. That must not cause an alarm.
-    pub fn lasting_size(&self) -> u64 {
+    pub fn size_without_defragmentation(&self) -> u64 {
         self.size().saturating_sub(self.borrowed_bytes)
     }
 
-    /// An estimate of [`Image::lasting_size`] once all changes are committed. They fill free pages first.
+    /// An estimate of [`Image::size_without_defragmentation`] once all changes are committed. They fill free pages first.
     pub fn expected_size(&self) -> u64 {
         let occupied = self.size() - self.layers.file.free_bytes();
-        self.lasting_size().max(occupied.min(self.lasting_size()) + self.unwritten_data_bytes())
+        self.size_without_defragmentation()
+            .max(occupied.min(self.size_without_defragmentation()) + self.unwritten_data_bytes())
     }
 
     /// Like [`Image::size`], without most of the pages that are free or that only older views need. The file keeps them until
@@ -177,7 +178,7 @@ impl Image {
     pub fn needed_size(&self) -> u64 {
         /// Every commit leaves some such pages.
         const SPARE_BYTES_COUNTED: u64 = 1 << 20;
-        self.lasting_size().min(self.size_in_use() + SPARE_BYTES_COUNTED)
+        self.size_without_defragmentation().min(self.size_in_use() + SPARE_BYTES_COUNTED)
     }
 
     /// The keys and values that are not in the file yet.

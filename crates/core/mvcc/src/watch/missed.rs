@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use super::router::Quiet;
+use super::router::QuietRange;
 use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
 
@@ -16,7 +16,7 @@ const KEY_BYTES_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Missed {
     /// The revisions before the first batch that did not concern the hub.
-    pub(super) quiet: Quiet,
+    pub(super) quiet: QuietRange,
     pub(super) first: i64,
     pub(super) last: i64,
     /// Those of `prefix_len` bytes are prefixes.
@@ -25,14 +25,14 @@ pub struct Missed {
 }
 
 impl Missed {
-    pub fn new(quiet: Quiet, batch: &EventBatch) -> Missed {
+    pub fn new(quiet: QuietRange, batch: &EventBatch) -> Missed {
         let (first, last) = (batch.first_revision(), batch.last_revision());
         let mut missed = Missed { quiet, first, last, keys: BTreeSet::new(), prefix_len: KEY_BYTES_MAX };
         missed.add_keys(batch);
         missed
     }
 
-    pub fn add(&mut self, Quiet(after, until): Quiet, batch: &EventBatch) {
+    pub fn add(&mut self, QuietRange(after, until): QuietRange, batch: &EventBatch) {
         // The revisions of a snapshot come in no batch, and may concern anybody.
         if after > self.last || until + 1 != batch.first_revision() {
             self.shorten_to(0);
@@ -88,8 +88,8 @@ mod tests {
 
     fn missed(keys: &[&str]) -> Missed {
         let batches = batches(keys);
-        let mut missed = Missed::new(Quiet(1, 1), &batches[0]);
-        (2..).zip(&batches[1..]).for_each(|(before, batch)| missed.add(Quiet(before, before), batch));
+        let mut missed = Missed::new(QuietRange(1, 1), &batches[0]);
+        (2..).zip(&batches[1..]).for_each(|(before, batch)| missed.add(QuietRange(before, before), batch));
         missed
     }
 
@@ -119,9 +119,9 @@ mod tests {
     fn revisions_that_are_neither_quiet_nor_in_a_batch_may_concern_anybody() {
         let batches = batches(&["a", "b", "c", "d"]);
         for (quiet, is_concerned) in
-            [(Quiet(2, 4), false), (Quiet(1, 4), false), (Quiet(3, 4), true), (Quiet(2, 3), true)]
+            [(QuietRange(2, 4), false), (QuietRange(1, 4), false), (QuietRange(3, 4), true), (QuietRange(2, 3), true)]
         {
-            let mut missed = Missed::new(Quiet(1, 1), &batches[0]);
+            let mut missed = Missed::new(QuietRange(1, 1), &batches[0]);
             missed.add(quiet, &batches[3]);
             assert_eq!(may_concern(&missed, "other", ""), is_concerned, "{quiet:?}");
         }

@@ -43,7 +43,7 @@ pub use cold_values::ColdValues;
 pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
 pub use missed::Missed;
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
-pub use router::{Interest, Quiet, Route, Router};
+pub use router::{Interest, QuietRange, Route, Router};
 pub use stored::StoredEvents;
 pub use stream::QueueMemory;
 pub use sync::SyncError;

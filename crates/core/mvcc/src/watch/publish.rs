@@ -6,7 +6,7 @@ use super::encode::EventEncoder;
 use super::hub::Hub;
 use super::missed::Missed;
 use super::responses::ResponseBuilder;
-use super::router::Quiet;
+use super::router::QuietRange;
 use super::watcher::Phase;
 use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
@@ -17,7 +17,7 @@ pub(super) type Hit = (u32, u32);
 
 impl Hub {
     /// Passes over revisions that concern no watcher, unless a batch before them is still missing.
-    pub fn skip(&mut self, Quiet(after, until): Quiet) {
+    pub fn skip(&mut self, QuietRange(after, until): QuietRange) {
         if self.revision >= after {
             self.revision = self.revision.max(until);
         }
@@ -45,7 +45,7 @@ impl Hub {
     }
 
     /// In place of batches that were dropped, and in their order. The watchers that they may concern read history.
-    pub fn pass_over(&mut self, missed: &Missed) {
+    pub fn skip_dropped_batches(&mut self, missed: &Missed) {
         self.skip(missed.quiet);
         if missed.first > self.revision + 1 {
             self.fall_back(missed.first - 1, |_| true);

@@ -27,7 +27,7 @@ pub struct Route {
 
 /// No revision after the first and up to the second one concerns a hub.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Quiet(pub(super) i64, pub(super) i64);
+pub struct QuietRange(pub(super) i64, pub(super) i64);
 
 /// Keeps the batches with changes of a key or range coming, until it is dropped.
 #[derive(Debug)]
@@ -72,14 +72,14 @@ impl Router {
         Route { table: self.0.clone(), number: table.routes.len() as u32 - 1 }
     }
 
-    /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`Quiet`]
+    /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`QuietRange`]
     /// revisions before they take it.
-    pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, Quiet)>) {
+    pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, QuietRange)>) {
         let Table { index, routes, routed, found } = &mut *lock(&self.0);
         let (before, last) = (*routed, batch.last_revision());
         *routed = last;
         let mut deliver = |number: usize, route: &mut RouteState| {
-            deliveries.push((number, Quiet(std::mem::replace(&mut route.concerned, last), before)));
+            deliveries.push((number, QuietRange(std::mem::replace(&mut route.concerned, last), before)));
         };
         // The revisions of a snapshot come in no batch, and may concern anybody.
         let has_gap = batch.first_revision() != before + 1;
@@ -147,11 +147,11 @@ impl Route {
     }
 
     /// The revisions since the last batch for this route. It gets all further batches up to `awaited`.
-    pub(super) fn quiet(&self, awaited: i64) -> Quiet {
+    pub(super) fn quiet(&self, awaited: i64) -> QuietRange {
         let Table { routes, routed, .. } = &mut *lock(&self.table);
         let route = &mut routes[self.number as usize];
         route.awaited = route.awaited.max(awaited);
-        Quiet(route.concerned, *routed)
+        QuietRange(route.concerned, *routed)
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
         }
 
         /// Puts each letter as a key, in one revision.
-        fn write(&mut self, keys: &str) -> Vec<(usize, Quiet)> {
+        fn write(&mut self, keys: &str) -> Vec<(usize, QuietRange)> {
             apply(&mut self.store, |txn| Vec::from_iter(keys.bytes().map(|key| txn.put(&[key], b"", 0))));
             let mut deliveries = Vec::new();
             self.router.route(&self.store.publish().unwrap(), &mut deliveries);
@@ -202,10 +202,10 @@ mod tests {
         let _interests = [first.watch(b"a", b""), first.watch(b"a", b"c"), second.watch(b"c", b"e")];
         assert!(first.watch(b"b", b"a").is_none());
         assert_eq!(applier.write("e"), []);
-        assert_eq!(applier.write("a"), [(0, Quiet(2, 3))]);
-        assert_eq!(applier.write("abxd"), [(0, Quiet(4, 4)), (1, Quiet(2, 4))]);
+        assert_eq!(applier.write("a"), [(0, QuietRange(2, 3))]);
+        assert_eq!(applier.write("abxd"), [(0, QuietRange(4, 4)), (1, QuietRange(2, 4))]);
         assert_eq!(applier.write("x"), []);
-        assert_eq!(second.quiet(0), Quiet(5, 6));
+        assert_eq!(second.quiet(0), QuietRange(5, 6));
         assert_eq!(second.announce(&WatchTarget::Key("z".into())), 6);
     }
 
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn a_route_gets_the_batches_that_it_waits_for_and_the_one_after_a_gap() {
         let (mut applier, [_, route, _]) = Applier::new();
-        assert_eq!(route.quiet(4), Quiet(2, 2));
+        assert_eq!(route.quiet(4), QuietRange(2, 2));
         assert_eq!([(); 3].map(|()| applier.receivers("x")), [vec![1], vec![1], vec![]]);
         crate::testing::put(&mut applier.store, b"x", b"");
         applier.store.publish();

@@ -31,7 +31,7 @@ pub struct SyncError {
 }
 
 /// A watcher whose stream had no space, and the first revision that it has not received.
-type LeftOut = (u32, i64);
+type SkippedWatcher = (u32, i64);
 
 /// The watcher for which the next slice is read.
 struct Turn {
@@ -297,7 +297,7 @@ impl Hub {
     }
 
     /// Moves all watchers that shared the slice to its end, except those in `left_out` (sorted).
-    fn catch_up(&mut self, slice: &HistorySlice, view: &View, left_out: &[LeftOut]) {
+    fn catch_up(&mut self, slice: &HistorySlice, view: &View, left_out: &[SkippedWatcher]) {
         let part = self.watchers_within(slice);
         let (next, now) = (slice.to.max(slice.from - 1) + 1, view.revision());
         for (old, number) in part {

@@ -111,7 +111,7 @@ impl Tracked {
     pub fn count(&mut self, now_ms: u64, holds: &Holds, round: u64, outcome: Outcome) -> Option<Verdict> {
         let Outcome { is_passing, mut output, is_forbidden, is_silent, .. } = outcome;
         let believed_ms = if is_silent {
-            holds.silence_believed_ms(self.instance.id.service(), self.state_since_ms)
+            holds.silence_confirmed_ms(self.instance.id.service(), self.state_since_ms)
         } else {
             Some(0)
         };

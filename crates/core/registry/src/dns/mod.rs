@@ -6,7 +6,7 @@ mod skydns;
 #[cfg(test)]
 mod tests;
 
-pub use self::packet::{Fate, Transport};
+pub use self::packet::{ResponseKind, Transport};
 pub use hickory_proto::rr::Name;
 
 use self::services::Services;

@@ -27,7 +27,7 @@ pub enum Transport {
 
 /// What became of a request, for the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum ResponseKind {
     /// Also if the name does not exist.
     Answered,
     Truncated,
@@ -35,14 +35,14 @@ pub enum Fate {
     Refused,
 }
 
-impl Fate {
+impl ResponseKind {
     /// Takes the result of [`Zones::respond`].
-    pub fn of(response: Option<&[u8]>) -> Fate {
+    pub fn of(response: Option<&[u8]>) -> ResponseKind {
         // Exactly the responses from our zones have the flag AA.
         match response.map(|bytes| (bytes[2] & 0x04 != 0, bytes[2] & 0x02 != 0)) {
-            Some((true, false)) => Fate::Answered,
-            Some((true, true)) => Fate::Truncated,
-            Some((false, _)) | None => Fate::Refused,
+            Some((true, false)) => ResponseKind::Answered,
+            Some((true, true)) => ResponseKind::Truncated,
+            Some((false, _)) | None => ResponseKind::Refused,
         }
     }
 }

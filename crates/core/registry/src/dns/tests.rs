@@ -156,7 +156,10 @@ fn options_of_edns_are_ignored() {
     // A client subnet of family 0, and then the same with a wrong length.
     let with = |length: u8| [&plain[..plain.len() - 1], &[length, 0, 8, 0, 4, 0, 0, 0, 0]].concat();
     assert_eq!(respond(&with(8)), respond(&plain));
-    assert_eq!([8, 9].map(|length| Fate::of(respond(&with(length)).as_deref())), [Fate::Answered, Fate::Refused]);
+    assert_eq!(
+        [8, 9].map(|length| ResponseKind::of(respond(&with(length)).as_deref())),
+        [ResponseKind::Answered, ResponseKind::Refused]
+    );
 }
 
 #[test]

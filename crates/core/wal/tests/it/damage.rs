@@ -338,7 +338,7 @@ fn the_entries_behind_any_damage_can_be_read_and_none_is_wrong() {
             damaged.iter_mut().skip(start).take(if start % 2 == 0 { 1 } else { 300 }).for_each(|byte| *byte = 0);
             write(&disk, &path, &damaged);
             let after = record(13, whole[12].term);
-            match wal::read_behind_damage(&disk, Path::new(DIR), &after).unwrap() {
+            match wal::read_after_damage(&disk, Path::new(DIR), &after).unwrap() {
                 Some(contents) => {
                     assert!(whole[13..].starts_with(&contents.entries), "{path:?} at {start}");
                     salvaged += usize::from(contents.entries.len() == 3);

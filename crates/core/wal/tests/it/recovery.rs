@@ -1,6 +1,6 @@
 //! What a recovery can still take from a log that no member starts from.
 
-use wal::{Remains, read_behind_damage};
+use wal::{Remains, read_after_damage};
 
 use crate::common::sketch::{Sketch, check_rows, dir, length_word, words};
 use crate::common::{read, record, with_each_read_failing, write};
@@ -72,7 +72,7 @@ fn the_end_of_a_log_is_salvaged_only_if_it_has_all_entries_after_the_given_one()
     ];
     check_rows(rows.map(|(text, expected)| {
         let log = Sketch::new(text);
-        let salvaged = read_behind_damage(&log.disk, dir(), &record(2, 2)).transpose();
+        let salvaged = read_after_damage(&log.disk, dir(), &record(2, 2)).transpose();
         (text, salvaged.map_or("nothing".to_owned(), |outcome| log.describe(outcome)), expected)
     }));
 }
@@ -81,7 +81,7 @@ fn the_end_of_a_log_is_salvaged_only_if_it_has_all_entries_after_the_given_one()
 fn a_failed_read_does_not_shorten_what_is_salvaged() {
     let log = Sketch::new("1/1# s1/1 1/2 | head 1/3 s1/3");
     let mut refusals = 0;
-    for outcome in with_each_read_failing(&log.disk, |disk| read_behind_damage(disk, dir(), &record(1, 1))) {
+    for outcome in with_each_read_failing(&log.disk, |disk| read_after_damage(disk, dir(), &record(1, 1))) {
         match outcome {
             Ok(Some(salvaged)) => assert_eq!(log.describe(Ok(salvaged)), "1/2 1/3 s1/3"),
             Ok(None) => refusals += 1,

@@ -70,7 +70,7 @@ pub(super) fn stream(context: &RequestContext, request: &HeaderMap, rest: &str) 
     if let Some(request) = headers::StreamRequest::read(request) {
         let is_or_was_member = shared.member(request.from).is_some() || shared.host.is_removed(request.from);
         if request.cluster_id != shared.config.identity.cluster || !is_or_was_member {
-            shared.host.stranger_called(request);
+            shared.host.report_unknown_caller(request);
         }
     }
     let response = open_stream(context, request, rest).unwrap_or_else(|error_response| error_response);

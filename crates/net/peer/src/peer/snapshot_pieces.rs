@@ -57,7 +57,7 @@ impl<'a> Transfer<'a> {
         loop {
             let error = match self.post(step, body.clone()).await {
                 Ok(response) if response.status() == expected => return Ok(()),
-                Ok(response) if is_from_a_cut(response.status()) => refusal(response.status(), response.body()),
+                Ok(response) if indicates_truncation(response.status()) => refusal(response.status(), response.body()),
                 Ok(response) => return Err(refusal(response.status(), response.body())),
                 Err(error) => error,
             };
@@ -90,7 +90,7 @@ impl<'a> Transfer<'a> {
 }
 
 /// Whether the status says that the piece has not arrived whole, at the receiver or at a proxy before it.
-fn is_from_a_cut(status: StatusCode) -> bool {
+fn indicates_truncation(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 502..=504)
 }
 

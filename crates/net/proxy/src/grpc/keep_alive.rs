@@ -25,8 +25,8 @@ const IN_FLIGHT_MAX: usize = 64;
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member that passes its probes may still fail to reach the leader, so renewals get a new stream after this time. It doubles
 /// while no member answers.
-const PATIENCE: Duration = Duration::from_secs(1);
-const PATIENCE_MAX: Duration = Duration::from_secs(16);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(16);
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
 type KeepAliveResult = Result<LeaseKeepAliveResponse, Status>;
@@ -98,7 +98,7 @@ async fn renew(sender: Arc<RenewalSender>, lease_id: i64) -> KeepAliveResult {
 /// Keeps a stream to the cluster open while there are clients. Opens it for the first renewal.
 async fn run_renewals(upstream: Arc<Upstream>, caller: Caller, mut renewals: mpsc::Receiver<Renewal>) {
     let mut waiting: VecDeque<Renewal> = VecDeque::new();
-    let mut patience = PATIENCE;
+    let mut response_timeout = RESPONSE_TIMEOUT;
     loop {
         waiting.retain(|renewal| !renewal.response.is_closed());
         if waiting.is_empty() {
@@ -109,15 +109,16 @@ async fn run_renewals(upstream: Arc<Upstream>, caller: Caller, mut renewals: mps
         }
         let first = LeaseKeepAliveRequest { id: waiting[0].lease_id };
         // etcd sends its headers only with the first response.
-        let end = match timeout(patience, upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first, |_| ())).await {
-            Ok(Ok(stream)) => run_stream(stream, &mut renewals, &mut waiting, &mut patience).await,
-            Ok(Err(error)) => StreamEnd::Failed(error),
-            Err(_elapsed) => StreamEnd::Silent,
-        };
+        let end =
+            match timeout(response_timeout, upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first, |_| ())).await {
+                Ok(Ok(stream)) => run_stream(stream, &mut renewals, &mut waiting, &mut response_timeout).await,
+                Ok(Err(error)) => StreamEnd::Failed(error),
+                Err(_elapsed) => StreamEnd::Silent,
+            };
         let error = match end {
             StreamEnd::Unwanted => return,
             StreamEnd::Silent => {
-                patience = patience.saturating_mul(2).min(PATIENCE_MAX);
+                response_timeout = response_timeout.saturating_mul(2).min(RESPONSE_TIMEOUT_MAX);
                 continue;
             }
             StreamEnd::Failed(error) => error,
@@ -148,7 +149,7 @@ async fn run_stream(
     mut stream: BidiStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
     renewals: &mut mpsc::Receiver<Renewal>,
     waiting: &mut VecDeque<Renewal>,
-    patience: &mut Duration,
+    response_timeout: &mut Duration,
 ) -> StreamEnd {
     let broken = |why: &str| StreamEnd::Failed(Status::unavailable(why).into());
     let requests = stream.requests.clone();
@@ -165,8 +166,8 @@ async fn run_stream(
                     };
                     let _sent = renewal.response.send(Ok(response));
                     sent_count -= 1;
-                    if heard_at.elapsed() < PATIENCE {
-                        *patience = PATIENCE;
+                    if heard_at.elapsed() < RESPONSE_TIMEOUT {
+                        *response_timeout = RESPONSE_TIMEOUT;
                     }
                     heard_at = Instant::now();
                 }
@@ -185,7 +186,7 @@ async fn run_stream(
                 }
                 waiting.push_back(renewal);
             }
-            () = sleep_until(heard_at + *patience), if !waiting.is_empty() => return StreamEnd::Silent,
+            () = sleep_until(heard_at + *response_timeout), if !waiting.is_empty() => return StreamEnd::Silent,
         }
     }
 }

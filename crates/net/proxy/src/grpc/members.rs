@@ -117,7 +117,7 @@ impl Members {
     }
 
     /// Resolves when a call should leave `member`: its health is worse than `tolerated`, and another member serves.
-    pub async fn time_to_leave(&self, member: &Member, tolerated: Health) {
+    pub async fn until_should_leave(&self, member: &Member, tolerated: Health) {
         let has_better =
             |all: &[Arc<Member>]| member.health() > tolerated && all.iter().any(|it| it.health() == Health::Serving);
         let mut changes = self.changes();

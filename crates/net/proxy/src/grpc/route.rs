@@ -71,17 +71,17 @@ impl Route<'_> {
     }
 
     /// Whether a call that has failed at once with this status gets another attempt.
-    pub fn goes_on(&mut self, member: &Arc<Member>, status: &Status) -> bool {
+    pub fn should_retry(&mut self, member: &Arc<Member>, status: &Status) -> bool {
         let Some(health) = Health::of_refusal(status.message()) else { return false };
         // After a learner, the call waits for a voter that may be restarting.
-        let goes_on = health == Health::Learner || !self.is_last_resort;
+        let should_retry = health == Health::Learner || !self.is_last_resort;
         self.members.report(member, health);
         self.refusals.push((member.clone(), health, status.clone()));
-        goes_on
+        should_retry
     }
 
     /// Forgets the refusals, which are out of date after a long attempt.
-    pub fn begin_again(&mut self) {
+    pub fn forget_refusals(&mut self) {
         self.refusals.clear();
     }
 

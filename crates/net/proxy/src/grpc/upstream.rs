@@ -149,7 +149,7 @@ impl Upstream {
     fn leaving(&self, member: &Arc<Member>, tolerated: Health) -> BoxFuture<'static, Status> {
         let (members, member) = (self.members.clone(), member.clone());
         Box::pin(async move {
-            members.time_to_leave(&member, tolerated).await;
+            members.until_should_leave(&member, tolerated).await;
             Status::unavailable("the member is cut off or does not respond")
         })
     }
@@ -159,7 +159,7 @@ impl Upstream {
         // Waiting locks and campaigns stay, like all writes. The abandoned attempt could later delete the key of the holder, or
         // take the lock for a caller that has released it.
         if call.method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
-            self.members.time_to_leave(member, Health::Serving).await;
+            self.members.until_should_leave(member, Health::Serving).await;
         } else {
             std::future::pending().await
         }
@@ -199,7 +199,7 @@ impl Upstream {
                 biased;
                 sent = with_deadline(call.deadline, sending) => sent?,
                 () = self.time_to_move(call, &member, attempts) => {
-                    route.begin_again();
+                    route.forget_refusals();
                     attempts += 1;
                     continue;
                 }
@@ -207,7 +207,7 @@ impl Upstream {
             let error = match sent {
                 Ok(response) => match check_status(response.headers()) {
                     Ok(()) => return Ok((self.accepted(call, &member, response), client, connection)),
-                    Err(status) if route.goes_on(&member, &status) => continue,
+                    Err(status) if route.should_retry(&member, &status) => continue,
                     Err(_) => return Ok((response, client, connection)),
                 },
                 // tonic also applies the deadline, but reports a different error.
@@ -306,7 +306,7 @@ impl Upstream {
             let opened = tokio::select! {
                 opened = exchange(&mut source.connection, request) => opened,
                 _ = &mut leaving => {
-                    route.begin_again();
+                    route.forget_refusals();
                     continue;
                 }
             };
@@ -327,7 +327,7 @@ impl Upstream {
                         recent_caller: self.recent_caller.clone(),
                     });
                 }
-                Err(status) if route.goes_on(&source.member, &status) => {}
+                Err(status) if route.should_retry(&source.member, &status) => {}
                 // No member has a leader, and the caller wants to know that.
                 Err(status) if Health::of_refusal(status.message()) == Some(Health::Leaderless) => {
                     return Err(StreamError { status, is_transient: false });

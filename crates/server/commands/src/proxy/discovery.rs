@@ -46,7 +46,7 @@ fn start(call: &Invocation) -> Result<(), Exit> {
     let options = options(call)?;
     log(false)?;
     match discovery_server::serve(&options).map_err(refused)? {
-        Ended::By(signal) => exit::end_by(signal),
+        Ended::By(signal) => exit::exit_by_signal(signal),
         Ended::Removed => Ok(()),
     }
 }

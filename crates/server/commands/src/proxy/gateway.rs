@@ -54,7 +54,7 @@ fn start(call: &Invocation) -> Result<(), Exit> {
     log(false)?;
     let ended = runtime()?.block_on(run(call))?;
     match ended {
-        Err(signal) => exit::end_by(signal),
+        Err(signal) => exit::exit_by_signal(signal),
         Ok(()) => Ok(()),
     }
 }

@@ -106,7 +106,7 @@ fn start(call: &Invocation) -> Result<(), Exit> {
     }
     let ended = runtime()?.block_on(run(&call.flags))?;
     match ended {
-        Err(signal) => exit::end_by(signal),
+        Err(signal) => exit::exit_by_signal(signal),
         Ok(()) => Ok(()),
     }
 }

@@ -50,13 +50,13 @@ pub struct Call {
     logged: bool,
     ended: bool,
     traced: Option<Box<TracedCall>>,
-    who: Who,
+    who: CallerInfo,
     /// For the list of slow requests, until the code is known.
     slow: Option<Box<SlowRequest>>,
     request_memory: Option<Box<Charge>>,
 }
 
-enum Who {
+enum CallerInfo {
     /// The caller is looked up only if the call turns out to be slow.
     Presented(Credentials),
     Observed(Arc<Observed>),
@@ -88,7 +88,7 @@ impl Call {
             logged: false,
             ended: false,
             traced: None,
-            who: Who::Presented(Credentials::default()),
+            who: CallerInfo::Presented(Credentials::default()),
             slow: None,
             request_memory: None,
         }
@@ -109,7 +109,7 @@ impl Call {
             self.peer.account.identify(&credentials.caller_id(&recorder.handle, self.peer.remote));
         }
         if self.method.flow() == Flow::Unary && !recorder.is_wanted(self.began) {
-            self.who = Who::Presented(credentials);
+            self.who = CallerInfo::Presented(credentials);
             return;
         }
         let origin = Origin {
@@ -119,7 +119,7 @@ impl Call {
             address: self.peer.remote,
         };
         let rpc = Rpc::of(self.method);
-        self.who = Who::Observed(Observed::begin(recorder, origin, rpc.name, rpc.kind));
+        self.who = CallerInfo::Observed(Observed::begin(recorder, origin, rpc.name, rpc.kind));
     }
 
     /// Charges the request, which has arrived, until the response is ready.
@@ -132,16 +132,16 @@ impl Call {
 
     pub fn observed(&self) -> Option<&Arc<Observed>> {
         match &self.who {
-            Who::Observed(observed) => Some(observed),
-            Who::Presented(_) => None,
+            CallerInfo::Observed(observed) => Some(observed),
+            CallerInfo::Presented(_) => None,
         }
     }
 
     /// The caller, for a log line.
     pub fn caller(&self) -> Caller {
         let id = match &self.who {
-            Who::Observed(observed) => Some(observed.caller()),
-            Who::Presented(credentials) => {
+            CallerInfo::Observed(observed) => Some(observed.caller()),
+            CallerInfo::Presented(credentials) => {
                 self.context.recorder.as_ref().map(|recorder| credentials.caller_id(&recorder.handle, self.peer.remote))
             }
         };

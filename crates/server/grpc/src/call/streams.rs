@@ -94,7 +94,7 @@ impl Termination {
     }
 
     /// For a watch that requires a leader. Its client wants to move on if events no longer reach this member.
-    pub fn also_if_left_behind(self, handle: &Arc<MemberHandle>, metadata: &MetadataMap) -> Termination {
+    pub fn or_when_left_behind(self, handle: &Arc<MemberHandle>, metadata: &MetadataMap) -> Termination {
         if wants_leader(metadata) {
             let status = handle.shared.published.status.clone();
             self.0.push(Box::pin(async move {

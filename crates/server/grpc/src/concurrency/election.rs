@@ -86,7 +86,7 @@ impl ElectionService {
         let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         let request = request.into_inner();
         let LeaderKey { key, rev, lease, .. } = require_leader(request.leader)?;
-        let lease = queue::lease_or_own(origin, lease).await.map_err(without_code)?;
+        let lease = queue::lease_or_grant(origin, lease).await.map_err(without_code)?;
         let response = self.put_value(origin, &key, rev, lease, request.value).await.map_err(without_code)?;
         Ok(Response::new(ProclaimResponse { header: response.header }))
     }

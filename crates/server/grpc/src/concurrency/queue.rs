@@ -5,7 +5,7 @@ use crate::kv::throttle::Origin;
 use access::Credentials;
 use admission::request::KvRequest;
 use bytes::{BufMut, Bytes, BytesMut};
-use member::departure::has_caller_gone;
+use member::caller_gone::has_caller_gone;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::usage::write::Write;
@@ -83,7 +83,7 @@ async fn grant(origin: Origin<'_>, id: i64) -> Result<(), Failure> {
 }
 
 /// Returns the lease, or grants one if it is 0: a key without a lease would never leave its queue.
-pub async fn lease_or_own(origin: Origin<'_>, lease: i64) -> Result<i64, Failure> {
+pub async fn lease_or_grant(origin: Origin<'_>, lease: i64) -> Result<i64, Failure> {
     if lease != 0 {
         return Ok(lease);
     }
@@ -158,7 +158,7 @@ pub async fn wait_for_turn(
         guard.note_wait(position);
         has_waited = true;
         memory.set(WAITING_BYTES + WAITING_KEYS * name.len());
-        crate::watch_signs::note_wait_for(handle, &older.key);
+        crate::watch_symptoms::note_wait_for(handle, &older.key);
         wait_until_gone(handle, &older).await;
     }
     // Over HTTP/1, a call runs on for a moment after its caller has gone.

@@ -5,7 +5,7 @@ use super::queue::{self, QueuePosition};
 use access::Credentials;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use member::departure::Departure;
+use member::caller_gone::CallerGone;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use proto::etcdserverpb::compare::{CompareResult, TargetUnion};
@@ -20,7 +20,7 @@ pub struct ReleaseGuard {
     handle: MemberHandle,
     credentials: Credentials,
     prefix: Bytes,
-    departure: Departure,
+    caller_gone: CallerGone,
     acquired: Option<Acquired>,
 }
 
@@ -38,7 +38,7 @@ enum Acquired {
 impl ReleaseGuard {
     pub fn new(handle: &MemberHandle, credentials: &Credentials, prefix: Bytes) -> ReleaseGuard {
         let (handle, credentials) = (handle.clone(), credentials.clone());
-        ReleaseGuard { handle, credentials, prefix, departure: Departure::default(), acquired: None }
+        ReleaseGuard { handle, credentials, prefix, caller_gone: CallerGone::default(), acquired: None }
     }
 
     pub fn note_own_lease(&mut self, lease: i64) {
@@ -49,7 +49,7 @@ impl ReleaseGuard {
     pub async fn create(&mut self, key: &Bytes, request: TxnRequest) -> Result<TxnResponse, Failure> {
         let (handle, credentials) = (self.handle.clone(), self.credentials.clone());
         let creation = async move { queue::propose(&handle, &credentials, request).await };
-        let creation = Box::pin(self.departure.govern(creation));
+        let creation = Box::pin(self.caller_gone.scope(creation));
         if matches!(self.acquired, Some(Acquired::Lease(_))) {
             return creation.await;
         }
@@ -115,7 +115,7 @@ impl Acquired {
 impl Drop for ReleaseGuard {
     fn drop(&mut self) {
         let Some(acquired) = self.acquired.take() else { return };
-        self.departure.note();
+        self.caller_gone.note();
         let (handle, credentials, prefix) = (self.handle.clone(), self.credentials.clone(), self.prefix.clone());
         self.handle.cleanups.spawn(async move {
             if let Err(failure) = acquired.release(&handle, &credentials, &prefix).await {

@@ -15,7 +15,7 @@ use self::throttle::Origin;
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
 use crate::call::unary::Reply;
-use access::{Credentials, changes_only_settings, refuse_void_setting};
+use access::{Credentials, changes_only_settings, refuse_ineffective_setting};
 use activity::describe;
 use admission::request::KvRequest;
 use httpserver::ConnectionState;
@@ -191,7 +191,7 @@ impl KvService {
         peer: Arc<ConnectionState>,
     ) -> impl Future<Output = Result<Reply<PutResponse>, Status>> + Send + 'static {
         let began = Instant::now();
-        let credentials = refuse_void_setting(&self.handle, &request.get_ref().key, request.metadata())
+        let credentials = refuse_ineffective_setting(&self.handle, &request.get_ref().key, request.metadata())
             .and_then(|()| admit(&self.handle, &request));
         let request = Box::new(request.into_inner());
         async move {
@@ -216,7 +216,7 @@ impl KvService {
     ) -> Result<Reply<DeleteRangeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         if request.get_ref().range_end.is_empty() {
-            refuse_void_setting(&self.handle, &request.get_ref().key, request.metadata())?;
+            refuse_ineffective_setting(&self.handle, &request.get_ref().key, request.metadata())?;
         }
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;

@@ -14,7 +14,7 @@ use state::members::{self, ChangeContext};
 /// Promotes a learner to a voter, through the leader if this member does not lead. Returns all members afterwards.
 pub async fn promote(handle: &MemberHandle, credentials: &Credentials, id: u64) -> Result<Vec<Member>, Failure> {
     let (was_learner, mut attempts) = (handle.view().members().is_learner(id), 0);
-    match promote_somewhere(handle, credentials, id, &mut attempts).await {
+    match promote_at_leader(handle, credentials, id, &mut attempts).await {
         // An attempt that got no answer has succeeded.
         Err(Failure::Client(ClientError::MemberNotLearner)) if was_learner && attempts > 1 => {
             handle.catch_up().await?;
@@ -25,7 +25,7 @@ pub async fn promote(handle: &MemberHandle, credentials: &Credentials, id: u64) 
 }
 
 /// Counts the attempts that may have reached a leader.
-async fn promote_somewhere(
+async fn promote_at_leader(
     handle: &MemberHandle,
     credentials: &Credentials,
     id: u64,

@@ -4,7 +4,7 @@
 mod checker;
 mod key_watch;
 mod shared_state;
-mod timekeeper;
+mod times_saver;
 
 use std::io;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use state::StateView;
 use self::checker::Checker;
 use self::key_watch::KeyWatch;
 pub use self::shared_state::{ArchiveReport, SharedArchiveState};
-use self::timekeeper::Timekeeper;
+use self::times_saver::TimesSaver;
 use super::context::MemberContext;
 use super::startup::options;
 use auth::random::Random;
@@ -122,7 +122,7 @@ pub struct PreparedArchiver {
 pub struct Archiver {
     stop: Sender<()>,
     ended: Receiver<()>,
-    timekeeper: Timekeeper,
+    times_saver: TimesSaver,
     _key_watch: Option<KeyWatch>,
 }
 
@@ -157,7 +157,7 @@ impl PreparedArchiver {
             shared_state.marks.clone(),
             shared.published.status.get().last_index,
         );
-        let timekeeper = Timekeeper::start(times, shared_state.clone())?;
+        let times_saver = TimesSaver::start(times, shared_state.clone())?;
         let kept = wal::MemberDir::new(&config.data_dir, None).kept(options.disk.as_ref());
         let mut writer = Writer::new(options, shared_state.marks.clone(), earlier, now(shared_state.clock));
         if let Some(repair) = kept.iter().rfind(|kept| kept.reason == wal::aside::Reason::Differed) {
@@ -172,7 +172,7 @@ impl PreparedArchiver {
             run(writer, member, checker, &shared_state, &stopped);
             drop::<Sender<()>>(ending);
         })?;
-        Ok(Archiver { stop, ended, timekeeper, _key_watch: key_watch })
+        Ok(Archiver { stop, ended, times_saver, _key_watch: key_watch })
     }
 }
 
@@ -180,7 +180,7 @@ impl Archiver {
     /// Archives what is left. Call it after the last entry was applied.
     pub fn stop(self) {
         drop(self.stop);
-        self.timekeeper.stop();
+        self.times_saver.stop();
         if self.ended.recv_timeout(FLUSH_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
             lines::not_flushed("the store does not answer");
         }

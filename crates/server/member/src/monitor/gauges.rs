@@ -111,7 +111,7 @@ impl Gauges {
         self.writes_stall.store(do_stall, Ordering::Relaxed);
     }
 
-    pub fn do_writes_stall(&self) -> bool {
+    pub fn are_writes_stalled(&self) -> bool {
         self.writes_stall.load(Ordering::Relaxed)
     }
 

@@ -151,13 +151,13 @@ pub fn range(r: &RangeRequest) -> String {
 }
 
 pub fn txn(r: &TxnRequest) -> String {
-    let compares = in_short(&r.compare, |one| format!("compare:<{}>", compare(one)));
+    let compares = abbreviate(&r.compare, |one| format!("compare:<{}>", compare(one)));
     let before = if compares.is_empty() { "" } else { " " };
-    format!("{compares}{before}success:<{}> failure:<{}>", in_short(&r.success, op), in_short(&r.failure, op))
+    format!("{compares}{before}success:<{}> failure:<{}>", abbreviate(&r.success, op), abbreviate(&r.failure, op))
 }
 
 /// The first requests, and the number of the others.
-fn in_short<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+fn abbreviate<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
     let shown: Vec<String> = items.iter().take(OPS_SHOWN_MAX).map(show).collect();
     let rest = items.len().saturating_sub(OPS_SHOWN_MAX);
     let more = if rest > 0 { format!(" and {rest} more") } else { String::new() };
@@ -220,12 +220,13 @@ fn response_len(outcome: &ApplyResponse) -> Option<usize> {
 pub fn of_read_txn(outcome: &ApplyResponse) -> String {
     let ApplyResponse::Txn(response) = outcome.outline() else { return String::new() };
     let deferred = |number| if let ApplyResponse::Deferred(deferred) = outcome { deferred.keys_of(number) } else { 0 };
-    let counts = in_short(&Vec::from_iter(response.responses.iter().enumerate()), |(number, op)| match &op.response {
-        Some(response_op::Response::ResponseRange(range)) => {
-            format!("range_response_count:{}", range.kvs.len() + deferred(*number))
-        }
-        _ => String::new(),
-    });
+    let counts =
+        abbreviate(&Vec::from_iter(response.responses.iter().enumerate()), |(number, op)| match &op.response {
+            Some(response_op::Response::ResponseRange(range)) => {
+                format!("range_response_count:{}", range.kvs.len() + deferred(*number))
+            }
+            _ => String::new(),
+        });
     format!("responses:<{counts}> {}", of_outcome(outcome))
 }
 

@@ -3,7 +3,7 @@
 //! events from history.
 
 use mvcc::EventBatch;
-use mvcc::watch::{Missed, Quiet, Route, Router};
+use mvcc::watch::{Missed, QuietRange, Route, Router};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -19,7 +19,7 @@ pub struct Feeds {
     feeds: Vec<Feed>,
     router: Router,
     /// Kept to reuse its allocation.
-    deliveries: Vec<(usize, Quiet)>,
+    deliveries: Vec<(usize, QuietRange)>,
     queued_bytes: Arc<AtomicUsize>,
 }
 
@@ -37,7 +37,7 @@ impl Drop for Queued {
 }
 
 struct Feed {
-    batches: mpsc::Sender<(Quiet, Arc<Queued>)>,
+    batches: mpsc::Sender<(QuietRange, Arc<Queued>)>,
     overflow: Arc<Overflow>,
     installed: Arc<Notify>,
 }
@@ -58,14 +58,14 @@ impl Overflow {
 /// A hub's end.
 pub struct FeedEnd {
     route: Route,
-    batches: mpsc::Receiver<(Quiet, Arc<Queued>)>,
+    batches: mpsc::Receiver<(QuietRange, Arc<Queued>)>,
     overflow: Arc<Overflow>,
     installed: Arc<Notify>,
 }
 
 pub enum Delivery {
     /// A batch, and the revisions before it that did not concern the thread.
-    Batch(Quiet, Arc<EventBatch>),
+    Batch(QuietRange, Arc<EventBatch>),
     Missed(Missed),
 }
 
@@ -146,7 +146,7 @@ impl FeedEnd {
     }
 }
 
-fn delivery((quiet, queued): (Quiet, Arc<Queued>)) -> Delivery {
+fn delivery((quiet, queued): (QuietRange, Arc<Queued>)) -> Delivery {
     Delivery::Batch(quiet, queued.batch.clone())
 }
 

@@ -254,14 +254,14 @@ impl WatchHub {
                     inner.hub.publish(batch)
                 }
                 Delivery::Missed(missed) => {
-                    inner.hub.pass_over(missed);
+                    inner.hub.skip_dropped_batches(missed);
                     Ok(())
                 }
             }
         };
         // Watchers whose events could not be read try again from history.
         if let Err(failure) = outcome {
-            end_unless_damage(&failure);
+            exit_unless_damage(&failure);
         }
         self.wake();
     }
@@ -270,7 +270,7 @@ impl WatchHub {
         let view = self.shared.published.reader.view();
         let mut inner = self.lock();
         if let Err(SyncError { stream, source }) = inner.hub.sync(view.kv()) {
-            end_unless_damage(&source);
+            exit_unless_damage(&source);
             inner.hub.close_stream(stream);
             inner.wakeups.remove(&stream).inspect(|wakeup| wakeup.notify_one());
         }
@@ -294,7 +294,7 @@ impl WatchHub {
 }
 
 /// After other errors, the disk may be gone altogether.
-fn end_unless_damage(failure: &mvcc::Error) {
+fn exit_unless_damage(failure: &mvcc::Error) {
     if !failure.is_damage() {
         runtime::fatal_on_disk("failed to read events for watchers", failure);
     }

@@ -17,7 +17,7 @@ use hyper::service::Service;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use httpserver::ConnectionState;
-use member::departure::Departure;
+use member::caller_gone::CallerGone;
 use web::gateway;
 
 /// Time that a call that waits for other clients has after its own client's end of input. A client that waits for a
@@ -30,7 +30,7 @@ struct PendingAnswer {
     /// A request has arrived, and its response was not sent completely.
     answer: AtomicBool,
     /// The client has closed its sending side. If it has closed both, that looks the same.
-    end: Departure,
+    end: CallerGone,
     /// Wakes the task that reads the connection.
     reader: Mutex<Option<Waker>>,
 }
@@ -67,7 +67,7 @@ impl Body for Http1Body {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.body).poll_frame(context);
         // `hyper` has returned everything that arrived before the end.
-        if polled.is_pending() && this.pending.end.has_happened() {
+        if polled.is_pending() && this.pending.end.is_set() {
             this.pending.settle();
         }
         polled
@@ -111,7 +111,7 @@ where
         let waits = gateway::waits_for_others(request.uri().path());
         let response = self.routes.call(request.map(|body| Http1Body { body, pending: pending.clone() }));
         Box::pin(async move {
-            let mut response = std::pin::pin!(pending.end.govern(response));
+            let mut response = std::pin::pin!(pending.end.scope(response));
             let early =
                 if waits { tokio::time::timeout(WAITING_CALL_TIMEOUT, response.as_mut()).await.ok() } else { None };
             let answer = match early {

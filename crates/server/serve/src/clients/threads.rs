@@ -144,8 +144,8 @@ impl ThreadStart {
         let serving = async {
             serving.await;
             // Cleanups need a majority, and the whole cluster may be stopping, so the wait is bounded.
-            let patience = 2 * handle.shared.settings.limits.election_timeout;
-            drop(tokio::time::timeout(patience, handle.cleanups.ended()).await);
+            let cleanup_timeout = 2 * handle.shared.settings.limits.election_timeout;
+            drop(tokio::time::timeout(cleanup_timeout, handle.cleanups.ended()).await);
         };
         tokio::select! {
             () = serving => {}

@@ -22,7 +22,7 @@ pub(crate) fn needs_check(config: &Config) -> bool {
 }
 
 /// Errs if a member calls this one that can make a linearizable read without it. The listeners are closed afterwards.
-pub(crate) fn refuse_beside_majority(
+pub(crate) fn refuse_if_majority_runs(
     config: &Config,
     peer_listeners: Vec<OpenListener>,
     dialing: &Dialing,

@@ -133,7 +133,7 @@ pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
 fn move_member(config: &Config, folder: &Path) -> Result<(), ServeError> {
     let dir = member_dir(config);
     for file in fs::read_dir(dir.wal()).into_iter().flatten().flatten() {
-        let _not_every_file_system_can = free_final_zeros(&file.path());
+        let _not_every_file_system_can = free_preallocated_space(&file.path());
     }
     dir.move_aside(&RealDisk, folder).map_err(failed("cannot move the data of the removed member to", folder))?;
     let fields = [("from", dir.member().display().to_string().into()), ("to", folder.display().to_string().into())];
@@ -143,7 +143,7 @@ fn move_member(config: &Config, folder: &Path) -> Result<(), ServeError> {
 
 /// Frees the space that a file of the log has reserved, and leaves its contents as they are. Otherwise a member that is
 /// removed again and again would fill its disk.
-fn free_final_zeros(path: &Path) -> io::Result<()> {
+fn free_preallocated_space(path: &Path) -> io::Result<()> {
     const STEP: usize = 1 << 16;
     let file = File::options().read(true).write(true).open(path)?;
     let (size, mut bytes) = (file.metadata()?.len(), vec![0; STEP]);

@@ -2,20 +2,20 @@
 
 use super::{Join, WaitLog, record};
 use crate::error::RepairError;
-use integrity_driver::before_start::{self, Listing, PATIENCE, PAUSE};
+use integrity_driver::before_start::{self, Listing, PAUSE, REPAIR_WAIT_MAX};
 use peer::Dialing;
 use std::time::Instant;
 
 impl Join {
     /// Waits until the others have shown that they can do without this member's data.
-    pub(crate) async fn await_sound_majority(&self, dialing: Dialing) -> Result<(), RepairError> {
+    pub(crate) async fn await_healthy_majority(&self, dialing: Dialing) -> Result<(), RepairError> {
         let began = Instant::now();
         let mut log = WaitLog::default();
         loop {
             match self.may_rejoin(&dialing).await {
                 Ok(()) => return Ok(()),
-                Err(RepairError::Obstacle(obstacle)) if !obstacle.may_pass() => return Err(obstacle.into()),
-                Err(why) if began.elapsed() > PATIENCE => return Err(why),
+                Err(RepairError::Obstacle(obstacle)) if !obstacle.is_transient() => return Err(obstacle.into()),
+                Err(why) if began.elapsed() > REPAIR_WAIT_MAX => return Err(why),
                 Err(why) => log.note("waiting to join as a new member", &why.to_string()),
             }
             tokio::time::sleep(PAUSE).await;

@@ -9,7 +9,7 @@ use state::members::Membership;
 use std::time::{Duration, Instant};
 
 /// Long enough for an election, or a restart.
-const PATIENCE: Duration = Duration::from_secs(30);
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Join {
     /// For a member that has stopped as removed. Errs if its data must stay where it is.
@@ -39,7 +39,7 @@ impl Join {
                     record::note_disputed_removal(&self.config, member)?;
                     return Err(JoinError::RemovalDisputed.into());
                 }
-                Verdict::Unknown if began.elapsed() >= PATIENCE => {
+                Verdict::Unknown if began.elapsed() >= VERDICT_TIMEOUT => {
                     return Err(JoinError::RemovalUnconfirmed.into());
                 }
                 Verdict::Unknown => tokio::time::sleep(PAUSE).await,

@@ -169,7 +169,7 @@ impl Join {
         }
         let client = self.client_of(target)?;
         match ask_member(&self.timed(&client)).await {
-            Ok(answer) => Ok((self.in_own_spelling(answer), Some(client))),
+            Ok(answer) => Ok((self.with_own_url_spelling(answer), Some(client))),
             Err(error) if is_denial(&error) => Ok((Answer::Denied(error.to_string()), None)),
             Err(client::Error::DeadlineExceeded { cause: Some(cause) }) => Err(AskError::NotGrpc(cause)),
             Err(error) => Err(error.into()),
@@ -177,7 +177,7 @@ impl Join {
     }
 
     /// The joiner must recognize an earlier member at its address, however the cluster spells that.
-    fn in_own_spelling(&self, mut answer: Answer) -> Answer {
+    fn with_own_url_spelling(&self, mut answer: Answer) -> Answer {
         if let Answer::Member { read: Ok(cluster), .. } = &mut answer {
             for url in cluster.members.iter_mut().flat_map(|member| &mut member.peer_urls) {
                 if let Some(own) = discovery::find_url(&self.joiner.peer_urls, url) {

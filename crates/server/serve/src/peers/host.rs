@@ -118,9 +118,9 @@ impl ::peer::Host for Host {
         }
     }
 
-    fn stranger_called(&self, request: ::peer::StreamRequest<'_>) {
+    fn report_unknown_caller(&self, request: ::peer::StreamRequest<'_>) {
         if let Some(running) = self.running.get() {
-            running.autopilot.note_stranger(request);
+            running.autopilot.note_unknown_caller(request);
         }
     }
 

@@ -40,7 +40,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     panics::end_process_if_a_member_thread_panics();
     let (prepared, listeners) = Prepared::open(config)?;
     let activity = prepared.activity.clone();
-    runtime::exit::before_unheard_signal(move || activity.stop());
+    runtime::exit::before_unhandled_signal(move || activity.stop());
     let ended = serve_until_end(config, &prepared, listeners, timeout);
     prepared.close();
     ended

@@ -99,7 +99,7 @@ impl Prepared {
             listeners = Listeners::bind(config, security)?;
         } else if forcing::needs_check(config) {
             let (_, peers) = listeners.for_waiting(security);
-            forcing::refuse_beside_majority(config, peers, dialing)?;
+            forcing::refuse_if_majority_runs(config, peers, dialing)?;
             listeners = Listeners::bind(config, security)?;
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;

@@ -33,7 +33,7 @@ pub(super) fn before_start(config: &Config, prepared: &Prepared, damage: BootErr
         let calls = PeerCalls::listen(peers)?;
         let callers = || calls.urls_of_callers();
         Ok::<_, ServeError>(match join {
-            Some(join) => join.await_sound_majority(dialing).await,
+            Some(join) => join.await_healthy_majority(dialing).await,
             None => {
                 let replaced = before_start::replace_database(config, dialing, damage.has_newer_database(), callers);
                 replaced.await.map_err(RepairError::from)

@@ -44,7 +44,7 @@ pub(super) async fn until_end(
     let ready = tokio::select! {
         ready = started => ready,
         // It would never become ready, and so never answer `doctor`.
-        why = threads.doctor.integrity.stalled_alone() => {
+        why = threads.doctor.integrity.until_stalled_without_donor() => {
             let log = LogCoverage::after(member.shared.published.status.get().snapshot_index);
             return Err(BootError::DbUnfit { path: options::member_dir(config).db(), fault: DbFault::Damaged { why }, log }.into());
         }

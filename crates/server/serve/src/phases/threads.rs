@@ -137,7 +137,7 @@ impl Threads {
         clients.stop();
         if let Ok(Ended::By(Signal::Interrupt)) = ended {
             // A second SIGINT means that the operator does not want to wait.
-            exit::end_at_next_interrupt();
+            exit::exit_at_next_interrupt();
         }
         // Calls in progress may take seconds. Meanwhile the runtime accepts peers, which forward renewals to a leader.
         let joined =

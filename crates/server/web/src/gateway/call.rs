@@ -58,7 +58,7 @@ impl Call {
         let response = async move {
             let mut responses = self.begin(services, Body::from(request)).await;
             drop(reserved);
-            Ok((responses.next_of_only().await?, responses))
+            Ok((responses.next_of_unary().await?, responses))
         };
         tokio::select! {
             response = response => response,

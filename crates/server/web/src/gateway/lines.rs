@@ -28,7 +28,7 @@ fn whole(line: String) -> Piece {
 /// The message of a unary call, of which `first` was read.
 pub fn of_unary(first: Piece, responses: Responses) -> Lines {
     let rest = stream::try_unfold(responses, |mut responses| async move {
-        if responses.is_within_message() { Ok(Some((responses.next_of_only().await?, responses))) } else { Ok(None) }
+        if responses.is_within_message() { Ok(Some((responses.next_of_unary().await?, responses))) } else { Ok(None) }
     });
     stream::iter([Ok(first)]).chain(rest).boxed()
 }

@@ -85,7 +85,7 @@ impl Responses {
     }
 
     /// The next piece of the only message of a unary call, which may still fail after it.
-    pub async fn next_of_only(&mut self) -> Result<Piece, Status> {
+    pub async fn next_of_unary(&mut self) -> Result<Piece, Status> {
         let piece = self.next_piece(Escape::Minimal).await?.ok_or_else(no_response)?;
         if piece.is_last() {
             self.next().await?;

@@ -29,7 +29,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let is_json = wants_json(ctx.printer.format)?;
         let cluster = Cluster::new(ctx)?;
         let rows = cluster.readiness().await?;
-        let mut failures = Vec::from_iter(autopilot::readiness::can_restart_in_turn(&rows).err());
+        let mut failures = Vec::from_iter(autopilot::readiness::can_restart_one_by_one(&rows).err());
         let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
         let size = leader_status(&cluster.timed()).await.size as usize;
         // A voter that is missing altogether is in no row. It matters if the others can't do without one more.

@@ -87,7 +87,11 @@ async fn ask_as_user(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
         Ok(answer) => answer.leader().is_some() && answer.is_voter(),
         Err(error) => error.contains(ClientError::UserEmpty.text()),
     };
-    if is_late && should_log_in { ask_patiently(ctx, endpoint, client, anonymous.ok()).await } else { anonymous }
+    if is_late && should_log_in {
+        ask_with_long_timeout(ctx, endpoint, client, anonymous.ok()).await
+    } else {
+        anonymous
+    }
 }
 
 fn has_timed_out(error: &Error) -> bool {
@@ -95,7 +99,7 @@ fn has_timed_out(error: &Error) -> bool {
 }
 
 /// A login is as slow as a write, and slow writes are a reason to ask. `anonymous` is what the member tells without one.
-async fn ask_patiently(
+async fn ask_with_long_timeout(
     ctx: &Context,
     endpoint: &str,
     client: Client,

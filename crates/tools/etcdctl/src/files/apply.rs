@@ -74,7 +74,7 @@ pub async fn apply(ctx: &Context, plan: Plan, ops_max: usize, order: Order) -> R
 /// Outlasts an election, and a limit that holds the transaction back. Its conditions make it safe to send again.
 async fn write(ctx: &Context, txn: &TxnRequest, is_in_doubt: &mut bool) -> Result<TxnResponse, Error> {
     let began = Instant::now();
-    let patience = ctx.deadline().duration_since(began).saturating_mul(TIMEOUTS_MAX);
+    let retry_time_max = ctx.deadline().duration_since(began).saturating_mul(TIMEOUTS_MAX);
     loop {
         let outcome = match ctx.timed_client().call(&methods::TXN, txn.clone()).await {
             // The conditions may have failed because an earlier attempt has succeeded.
@@ -85,7 +85,7 @@ async fn write(ctx: &Context, txn: &TxnRequest, is_in_doubt: &mut bool) -> Resul
         };
         let Err(error) = &outcome else { return outcome };
         *is_in_doubt |= is_undecided(error);
-        if !is_passing(error) || began.elapsed() >= patience {
+        if !is_transient(error) || began.elapsed() >= retry_time_max {
             return outcome;
         }
         tokio::time::sleep(PAUSE).await;
@@ -104,17 +104,17 @@ fn test_of_result(txn: &TxnRequest) -> TxnRequest {
     TxnRequest { compare: tests.collect(), ..TxnRequest::default() }
 }
 
-fn is_refused_for_now(error: &Error) -> bool {
+fn is_temporary_refusal(error: &Error) -> bool {
     error.known() == Some(ClientError::RequestTooManyRequests)
 }
 
-fn is_passing(error: &Error) -> bool {
-    is_undecided(error) || is_refused_for_now(error)
+fn is_transient(error: &Error) -> bool {
+    is_undecided(error) || is_temporary_refusal(error)
 }
 
 fn advice(error: &Error, deletes_last: bool) -> &'static str {
     match error {
-        _ if is_passing(error) => AGAIN,
+        _ if is_transient(error) => AGAIN,
         _ if deletes_last && error.to_string().contains("quota of prefix") => {
             " --delete-first makes room before it adds keys."
         }
@@ -124,7 +124,7 @@ fn advice(error: &Error, deletes_last: bool) -> &'static str {
 
 /// Whether a write that has failed like this may have been applied all the same.
 pub fn is_undecided(error: &Error) -> bool {
-    !is_refused_for_now(error)
+    !is_temporary_refusal(error)
         && matches!(
             error.code(),
             Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal
@@ -174,7 +174,7 @@ fn explain(error: &Error, txn: &TxnRequest) -> String {
             let [first, last] = [keys().min(), keys().max()].map(|key| quote_bytes(key.unwrap_or_default()));
             format!("{error} for one of the keys from {first} to {last}")
         }
-        _ if is_refused_for_now(error) || error.code() == Code::DeadlineExceeded => {
+        _ if is_temporary_refusal(error) || error.code() == Code::DeadlineExceeded => {
             format!("{error}; if a limit on writes is the cause, lower --max-txn-ops")
         }
         _ => error.to_string(),

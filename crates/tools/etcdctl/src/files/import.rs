@@ -8,12 +8,12 @@ use cli::{Command, Invocation, Values};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::print;
 use gotext::quote_bytes;
-use keyfiles::{Doubt, Entry, Error, Format, Gaps, Guard, Lists, Sorted, Sorter, Source, lacks_separator};
+use keyfiles::{Concern, Entry, Error, Format, Gaps, Guard, Lists, Sorted, Sorter, Source, lacks_separator};
 
-use super::bystanders::Bystanders;
 use super::diff::{Detail, Diff};
 use super::pages::Pages;
 use super::plan::{Change, Order, Plan};
+use super::unwritten_keys::UnwrittenKeys;
 use super::{Arguments, FORMAT, apply, counted};
 use crate::context::{self, Context};
 
@@ -87,15 +87,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
         let unchanged_keys = std::mem::take(&mut plan.unchanged_keys);
         // With --rev, the changes of others are to stay.
-        let bystanders = Bystanders::new(&arguments.prefix, plan.revision, pruning, unchanged_keys);
-        conclude(ctx, plan, (flags.get(REV) <= 0).then_some(bystanders), flags).await
+        let unwritten_keys = UnwrittenKeys::new(&arguments.prefix, plan.revision, pruning, unchanged_keys);
+        conclude(ctx, plan, (flags.get(REV) <= 0).then_some(unwritten_keys), flags).await
     })
 }
 
 /// Refuses what is nearly always a slip: a missing slash, or a variable of the shell that is not set.
 fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
     let lacks_slash = prefix.ends_with(b"/") && lacks_separator(flags.get(FROM_PREFIX).as_bytes());
-    let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_doubt() {
+    let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_concern() {
         _ if flags.get(FORCE) => return Ok(()),
         _ if lacks_slash => "the prefix ends with /, but --from-prefix does not; add the /, or --force".into(),
         Some(doubt) => format!("{doubt}; if that is meant, add --force"),
@@ -133,8 +133,8 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps
         sorter.push(Entry { key, line, value })
     })?;
     drop(progress);
-    if let Some(Doubt { text, is_grave }) = guard.content_doubt(&gaps) {
-        if is_grave && !flags.get(FORCE) {
+    if let Some(Concern { text, is_fatal }) = guard.content_concern(&gaps) {
+        if is_fatal && !flags.get(FORCE) {
             return Err(Error::Whole(format!("{text}; if that is meant, add --force")));
         }
         cli::errln!("Warning: check the input: {text}.");
@@ -255,7 +255,12 @@ async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> R
     Ok(change)
 }
 
-async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>, flags: &Values) -> Result<(), Exit> {
+async fn conclude(
+    ctx: &Context,
+    plan: Plan,
+    unwritten_keys: Option<UnwrittenKeys<'_>>,
+    flags: &Values,
+) -> Result<(), Exit> {
     let Plan { added, replaced, deleted, unchanged, surplus, revision, .. } = plan;
     if plan.changes() == 0 && surplus == 0 {
         return cli::print(&format!(
@@ -287,8 +292,8 @@ async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>,
     let done = apply::apply(ctx, plan, ops_max, order).await?;
     let (changes, transactions) = (counted(done.changes, "change"), counted(done.transactions, "transaction"));
     cli::print(&format!("Wrote {changes} in {transactions}; the revision is {}.\n", done.revision))?;
-    match bystanders {
-        Some(bystanders) => bystanders.check(ctx, &done).await,
+    match unwritten_keys {
+        Some(unwritten_keys) => unwritten_keys.check(ctx, &done).await,
         None => Ok(()),
     }
 }

@@ -2,13 +2,13 @@
 //! formats.
 
 mod apply;
-mod bystanders;
 mod diff;
 pub mod edit;
 pub mod export;
 pub mod import;
 mod pages;
 mod plan;
+mod unwritten_keys;
 
 use std::path::PathBuf;
 

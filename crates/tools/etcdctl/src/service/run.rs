@@ -57,7 +57,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             }
         };
         // Only now, so that the command inherits what `nohup` has ignored.
-        let mut passing_on = pin!(pass_on(&child)?);
+        let mut passing_on = pin!(forward_signals(&child)?);
         let mut next_signal = async || {
             tokio::select! {
                 // A terminal has sent it to the command as well.
@@ -167,7 +167,7 @@ async fn follow(ctx: &Context, instance: &mut Instance) -> Result<(), Exit> {
 }
 
 /// The future passes on the signals that tell a server to reload or the like, and never ends.
-fn pass_on(child: &Child) -> Result<impl Future<Output = ()> + use<>, Exit> {
+fn forward_signals(child: &Child) -> Result<impl Future<Output = ()> + use<>, Exit> {
     let (mut hangup, mut quit) = (listen(SignalKind::hangup())?, listen(SignalKind::quit())?);
     let (mut first, mut second) = (listen(SignalKind::user_defined1())?, listen(SignalKind::user_defined2())?);
     let pid = child.id();

@@ -41,7 +41,7 @@ pub fn combine(damaged: &Directory, base: Base<'_>, scratch: &Path) -> Result<Op
     if position.index > damaged.last_index() {
         return Ok(Some(Combined::NothingNew));
     }
-    let Some(reaching) = reach_back(damaged, position.index) else { return Ok(None) };
+    let Some(reaching) = with_log_from(damaged, position.index) else { return Ok(None) };
     let own_entry = reaching.log.entries.iter().find(|entry| entry.index == position.index);
     // The base is committed, so an entry of another term has been replaced, and all after it.
     if own_entry.is_some_and(|entry| entry.term != position.term) {
@@ -92,11 +92,11 @@ fn open_base(damaged: &Directory, base: Base<'_>, file: &Path) -> Result<Option<
 fn has_whole_history(directory: &Directory) -> bool {
     let records = wal::valid_snapshot_records(&OverlayDisk, directory.files.dir.wal()).unwrap_or_default();
     let is_restored = records.iter().any(|record| record.index > 0 && record.term <= 1);
-    !is_restored && reach_back(directory, 0).is_some()
+    !is_restored && with_log_from(directory, 0).is_some()
 }
 
 /// The same directory, with its log read from a snapshot at this index or before. Older segments may still be there.
-fn reach_back(directory: &Directory, index: u64) -> Option<Directory> {
+fn with_log_from(directory: &Directory, index: u64) -> Option<Directory> {
     let wal_dir = directory.files.dir.wal();
     let mut records = wal::valid_snapshot_records(&OverlayDisk, wal_dir).ok()?;
     records.sort_by_key(|record| record.index);
@@ -110,7 +110,7 @@ fn reach_back(directory: &Directory, index: u64) -> Option<Directory> {
 /// The same directory, with as much of its log after `index` as is left.
 pub fn longest_log(directory: &Directory, index: u64) -> Option<Directory> {
     let records = wal::valid_snapshot_records(&OverlayDisk, directory.files.dir.wal()).unwrap_or_default();
-    records.iter().find_map(|record| reach_back(directory, record.index.max(index)))
+    records.iter().find_map(|record| with_log_from(directory, record.index.max(index)))
 }
 
 /// Says which writes only the log of this directory has.

@@ -59,10 +59,10 @@ impl Directory {
         }
         let snap_files = SnapFiles::new(Arc::new(OverlayDisk), &dir.snap());
         let (start, log) = snap_files.read_log(dir.wal(), |at| wal::read_all(&OverlayDisk, dir.wal(), at))?;
-        Directory { files: files.clone(), start, log }.reaching_its_mark()
+        Directory { files: files.clone(), start, log }.check_commit_mark()
     }
 
-    fn reaching_its_mark(self) -> Result<Directory, Failure> {
+    fn check_commit_mark(self) -> Result<Directory, Failure> {
         let marked = CommitMark::read(&disk::RealDisk, &self.files.dir, self.log.identity).unwrap_or(0);
         self.reaches(marked).map(|()| self)
     }
@@ -78,10 +78,10 @@ impl Directory {
     }
 
     /// For a log that is damaged only where the database has its entries already. `None` if that is not so.
-    pub fn behind_damage(files: &Files) -> Option<Directory> {
+    pub fn after_damage(files: &Files) -> Option<Directory> {
         let Directory { files, start, .. } = Directory::of_database(files)?;
-        let log = wal::read_behind_damage(&OverlayDisk, files.dir.wal(), &start.record).ok()??;
-        Directory { files, start, log }.reaching_its_mark().ok()
+        let log = wal::read_after_damage(&OverlayDisk, files.dir.wal(), &start.record).ok()??;
+        Directory { files, start, log }.check_commit_mark().ok()
     }
 
     /// The database alone, for a directory whose log can't be used. `None` if that is no better.
@@ -147,7 +147,7 @@ impl Directory {
 
     /// A database that the log does not continue counts as damaged, as it does at a start.
     fn own(&self, state: State) -> Result<State, Unusable> {
-        match self.why_foreign(&state) {
+        match self.foreign_log_evidence(&state) {
             Ok(Some(why)) => Err(Unusable::Foreign(why)),
             Ok(None) => Ok(state),
             Err(error) => Err(Unusable::Other(error.into())),
@@ -155,7 +155,7 @@ impl Directory {
     }
 
     /// Why this log can't be the one that has made the state, if there is proof.
-    pub fn why_foreign(&self, state: &State) -> mvcc::Result<Option<String>> {
+    pub fn foreign_log_evidence(&self, state: &State) -> mvcc::Result<Option<String>> {
         let EntryId { term, index } = state.consistent();
         // etcd 3.4 stores no term.
         let other = self.log.entries.iter().find(|entry| entry.index == index && term != 0 && entry.term != term);

@@ -34,7 +34,7 @@ impl Files {
         // A file that is missing is reported when it is read.
         let resolved = db.canonicalize().unwrap_or_else(|_| db.clone());
         let kept = set_aside_in(&resolved, wal_dir);
-        let homes: Vec<MemberDir> = [&resolved, &db].into_iter().filter_map(|db| home_of(db, wal_dir)).collect();
+        let homes: Vec<MemberDir> = [&resolved, &db].into_iter().filter_map(|db| data_dir_of(db, wal_dir)).collect();
         let dir = match (&kept, homes.last().cloned()) {
             _ if is_data_dir => named,
             (Some((around, _)), _) => around.clone(),
@@ -64,7 +64,7 @@ impl Files {
 }
 
 /// The data directory whose database has this path.
-fn home_of(db: &Path, wal_dir: Option<&Path>) -> Option<MemberDir> {
+fn data_dir_of(db: &Path, wal_dir: Option<&Path>) -> Option<MemberDir> {
     let db = std::path::absolute(db).ok()?;
     db.ancestors().map(|dir| MemberDir::new(dir, wal_dir)).find(|dir| dir.db() == db)
 }

@@ -34,7 +34,7 @@ impl Losses {
     }
 
     /// Whether the current state is right, although its history may not be.
-    pub fn is_only_history(&self) -> bool {
+    pub fn affect_only_history(&self) -> bool {
         Losses { old_values: Vec::new(), ..self.clone() }.is_empty()
     }
 

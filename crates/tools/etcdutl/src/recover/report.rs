@@ -76,7 +76,7 @@ impl Plan<'_> {
     /// Whether the new cluster gets all current data that the sources have had.
     fn has_all_data(&self) -> bool {
         let may_lack_keys = self.source().warnings.iter().any(|warning| warning == super::sources::NOT_IN_LOG);
-        self.differing.is_empty() && self.source().losses.is_only_history() && !may_lack_keys
+        self.differing.is_empty() && self.source().losses.affect_only_history() && !may_lack_keys
     }
 
     fn findings(&self) -> Vec<String> {

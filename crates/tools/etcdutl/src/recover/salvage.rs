@@ -54,10 +54,10 @@ pub fn salvage(
     let record = walpb::Snapshot { index: applied.index, term: applied.term, conf_state: None };
     let start = LogStart { record, ..LogStart::default() };
     let state = State::open(state_options(&path, identity.node_id, &start))?;
-    let why_foreign = match whole_log {
+    let foreign_log_evidence = match whole_log {
         // The members would be the proof.
         _ if salvaged.lacks(Bucket::Members) || salvaged.lacks(Bucket::MembersRemoved) => None,
-        Some(directory) => directory.why_foreign(&state)?,
+        Some(directory) => directory.foreign_log_evidence(&state)?,
         None if identity == Metadata::default() => None,
         None => {
             let conf_state = Some(ConfState { voters: vec![identity.node_id], ..ConfState::default() });
@@ -65,7 +65,7 @@ pub fn salvage(
                 .contradict(state.image(), applied.index)?
         }
     };
-    if let Some(why) = why_foreign {
+    if let Some(why) = foreign_log_evidence {
         return Err(why.into());
     }
     let rebuilt_pages = salvaged.rebuilt_pages;

@@ -186,12 +186,12 @@ impl Sources {
             self.add(name, Ok(database), Content::Directory);
             return Opened::Done;
         }
-        let behind_damage = |failure: Failure| {
-            let Some(directory) = Directory::behind_damage(files) else { return Err(failure) };
+        let after_damage = |failure: Failure| {
+            let Some(directory) = Directory::after_damage(files) else { return Err(failure) };
             cli::errln!("The log of {name} is damaged ({failure}), but its database has the entries of that part");
             Ok(directory)
         };
-        let directory = match Directory::read(files).or_else(behind_damage) {
+        let directory = match Directory::read(files).or_else(after_damage) {
             Ok(directory) => directory,
             Err(failure) => return self.add_without_log(files, &failure),
         };

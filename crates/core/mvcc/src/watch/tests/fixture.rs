@@ -11,7 +11,7 @@ use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use testkit::events::happened_if;
 
-use crate::watch::{ColdValues, Hub, HubConfig, Quiet, ResponseKind, Router, StreamId};
+use crate::watch::{ColdValues, Hub, HubConfig, QuietRange, ResponseKind, Router, StreamId};
 use crate::{EntryId, EventBatch, Options, Store, View};
 
 /// One change of a transaction.
@@ -29,7 +29,7 @@ pub(super) struct Fixture {
     /// Published batches that the router has not seen yet.
     pub(super) unrouted_batches: VecDeque<Arc<EventBatch>>,
     /// Batches that are on their way to the hub.
-    pub(super) pending_batches: VecDeque<(Quiet, Arc<EventBatch>)>,
+    pub(super) pending_batches: VecDeque<(QuietRange, Arc<EventBatch>)>,
     index: u64,
 }
 
@@ -63,7 +63,7 @@ impl Fixture {
         let Some((quiet, first)) = self.pending_batches.pop_front() else { return };
         let mut missed = crate::watch::Missed::new(quiet, &first);
         self.pending_batches.drain(..).for_each(|(quiet, batch)| missed.add(quiet, &batch));
-        self.hub.pass_over(&missed);
+        self.hub.skip_dropped_batches(&missed);
     }
 
     fn entry(&mut self) -> EntryId {

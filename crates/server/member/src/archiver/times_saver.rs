@@ -11,13 +11,13 @@ use super::SharedArchiveState;
 use runtime::spawn;
 use telemetry::logging::lines::archive as lines;
 
-pub struct Timekeeper {
+pub struct TimesSaver {
     stop: Sender<()>,
     thread: JoinHandle<()>,
 }
 
-impl Timekeeper {
-    pub fn start(mut times: TimesFile, shared_state: Arc<SharedArchiveState>) -> io::Result<Timekeeper> {
+impl TimesSaver {
+    pub fn start(mut times: TimesFile, shared_state: Arc<SharedArchiveState>) -> io::Result<TimesSaver> {
         let (stop, stopped) = mpsc::channel();
         let thread = spawn("archive-times", move || {
             let mut has_warned = false;
@@ -33,7 +33,7 @@ impl Timekeeper {
                 }
             }
         })?;
-        Ok(Timekeeper { stop, thread })
+        Ok(TimesSaver { stop, thread })
     }
 
     /// Saves the time of the last entry.

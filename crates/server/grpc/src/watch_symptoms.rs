@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 const QUIET_MIN: Duration = Duration::from_secs(2);
 const LOCK_KEY_BYTES_MAX: usize = 256;
 
-pub struct Signs {
+pub struct WatchSymptoms {
     last_message: Instant,
     /// Such a client can't resume where its watch was cut.
     lacks_start_revision: bool,
 }
 
-impl Signs {
-    pub fn new() -> Signs {
-        Signs { last_message: Instant::now(), lacks_start_revision: false }
+impl WatchSymptoms {
+    pub fn new() -> WatchSymptoms {
+        WatchSymptoms { last_message: Instant::now(), lacks_start_revision: false }
     }
 
     pub fn note_response(&mut self) {

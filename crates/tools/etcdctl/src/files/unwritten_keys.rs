@@ -16,16 +16,16 @@ use proto::mvccpb::event::EventType;
 use super::apply::Done;
 use crate::context::Context;
 
-pub struct Bystanders<'a> {
+pub struct UnwrittenKeys<'a> {
     prefix: &'a [u8],
     compared_revision: i64,
     pruning: Option<&'a Gaps>,
     unchanged_keys: Spool,
 }
 
-impl<'a> Bystanders<'a> {
+impl<'a> UnwrittenKeys<'a> {
     pub fn new(prefix: &'a [u8], compared_revision: i64, pruning: Option<&'a Gaps>, unchanged_keys: Spool) -> Self {
-        Bystanders { prefix, compared_revision, pruning, unchanged_keys }
+        UnwrittenKeys { prefix, compared_revision, pruning, unchanged_keys }
     }
 
     /// Errs if somebody else has changed one of them between the comparison and the last write.

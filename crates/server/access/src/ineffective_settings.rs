@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 /// For a put or a deletion of one key, outside a transaction.
 #[inline]
-pub fn refuse_void_setting(handle: &MemberHandle, key: &[u8], metadata: &MetadataMap) -> Result<(), Status> {
+pub fn refuse_ineffective_setting(handle: &MemberHandle, key: &[u8], metadata: &MetadataMap) -> Result<(), Status> {
     let is_void =
         (key == stored::SIZE || key == stored::PAUSED) && is_rust_client(metadata) && has_received_copy(handle);
     if is_void {

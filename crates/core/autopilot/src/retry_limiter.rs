@@ -12,7 +12,7 @@ const FIRST_WAIT: Duration = Duration::from_secs(2);
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
-pub(crate) struct Brake {
+pub(crate) struct RetryLimiter {
     attempts: BTreeMap<Step, Attempts>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) enum Held {
     Stopped(String),
 }
 
-impl Brake {
+impl RetryLimiter {
     /// Notes that the step is due, and says whether it has to wait.
     pub fn holds(&mut self, decision: &Decision, now: Duration) -> Option<Held> {
         self.attempts.retain(|_, attempts| now < attempts.due_at + FORGOTTEN_AFTER);
