@@ -14,6 +14,7 @@ pub mod keys;
 pub mod peer;
 mod search;
 mod secrets;
+pub mod states;
 
 macro_rules! packages {
     ($($(#[$doc:meta])* $name:ident, $file:literal;)*) => {

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use proto::etcdserverpb::Member;
 use proto::reports::{MemberReadiness, MemberReport};
+use proto::states::Readiness;
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 pub use vacancy::Vacancy;
 
@@ -118,12 +119,9 @@ struct MemberView {
 impl MemberView {
     fn readiness(&self) -> MemberReadiness {
         let member = Member { id: self.id, name: self.name.clone(), is_learner: self.is_learner, ..Member::default() };
-        MemberReadiness {
-            member: Some(member),
-            error: if self.healthy_for.is_some() { "" } else { "it is not healthy" }.to_owned(),
-            disconnected: self.disconnected.clone(),
-            ..MemberReadiness::default()
-        }
+        let readiness =
+            if self.healthy_for.is_some() { Readiness::Ready } else { Readiness::NotReady("it is not healthy") };
+        MemberReadiness { disconnected: self.disconnected.clone(), ..MemberReadiness::new(member, readiness) }
     }
 }
 

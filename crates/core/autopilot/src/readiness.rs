@@ -7,6 +7,7 @@
 
 use proto::etcdserverpb::Member;
 use proto::reports::MemberReadiness;
+use proto::states::Readiness;
 
 use crate::{majority, name_of};
 
@@ -16,7 +17,7 @@ use crate::{majority, name_of};
 /// (Hajnal, "A theorem on k-saturated graphs", 1965), so the worst failure makes each of them one smaller.
 pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
     let voters: Vec<&MemberReadiness> = members.iter().filter(|row| is_voter(row)).collect();
-    let ready: Vec<&MemberReadiness> = voters.iter().copied().filter(|row| is_ready(row)).collect();
+    let ready: Vec<&MemberReadiness> = voters.iter().copied().filter(|row| row.is_ready()).collect();
     largest_group(&ready, are_linked).checked_sub(majority(voters.len()))
 }
 
@@ -43,8 +44,7 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
 /// need to come back.
 pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
     let voters = || members.iter().filter(|row| is_voter(row));
-    let unready =
-        voters().filter(|row| !is_ready(row)).map(|row| format!("{} is not ready: {}", name_in(row), row.error));
+    let unready = not_ready(voters()).map(|(name, reason)| format!("{name} is not ready: {reason}"));
     let unready: Vec<String> = unready.collect();
     if !unready.is_empty() {
         return Err(unready.join("; "));
@@ -62,8 +62,8 @@ pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String>
 pub fn can_stay(members: &[MemberReadiness], stays: impl Fn(&Member) -> bool) -> Result<(), String> {
     let is_staying = |row: &&MemberReadiness| is_voter(row) && row.member.as_ref().is_some_and(&stays);
     let voters: Vec<&MemberReadiness> = members.iter().filter(is_staying).collect();
-    match voters.iter().find(|row| !is_ready(row)) {
-        Some(row) => Err(format!("{} is to stay, but is not ready: {}", name_in(row), row.error)),
+    match not_ready(voters.iter().copied()).next() {
+        Some((name, reason)) => Err(format!("{name} is to stay, but is not ready: {reason}")),
         None => broken_link(&voters).map_or(Ok(()), Err),
     }
 }
@@ -81,11 +81,11 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
         return Ok(format!("{name} can {verb}: it is a learner"));
     }
     let others = members.iter().filter(|row| is_voter(row) && id_of(row) != id);
-    let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| is_ready(row));
+    let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| row.is_ready());
     let needed = majority(ready.len() + unready.len() + 1 - removed);
     let count = format!("{} other {} ready", ready.len(), if ready.len() == 1 { "voter is" } else { "voters are" });
     if ready.len() < needed {
-        let causes: String = unready.iter().map(|row| format!("; {}: {}", name_in(row), row.error)).collect();
+        let causes: String = not_ready(unready).map(|(name, reason)| format!("; {name}: {reason}")).collect();
         return Err(format!("{name} cannot {verb}: {count}, but a majority is {needed}{causes}"));
     }
     if let Some(link) = broken_link(&ready).filter(|_| largest_group(&ready, are_linked) < needed) {
@@ -95,7 +95,7 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
     if largest_group(&ready, are_known_linked) < needed {
         verdict += "; their connections with each other were not checked";
     }
-    let silent = ready.iter().copied().chain(is_ready(row).then_some(row)).filter(|row| !row.tells_all);
+    let silent = ready.iter().copied().chain(row.is_ready().then_some(row)).filter(|row| !row.reported_all_checks());
     let mut names: Vec<String> = silent.map(name_in).collect();
     if !names.is_empty() {
         names.sort();
@@ -108,12 +108,12 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
 /// A member that works over old connections can't make new ones after a restart. One that has failed already loses nothing
 /// by that, and the restart may be its remedy.
 fn restart_obstacle(members: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
-    if !row.start_obstacle.is_empty() {
-        return Some(row.start_obstacle.clone());
+    if let Some(obstacle) = row.known_start_obstacle() {
+        return Some(obstacle.to_owned());
     }
-    let others = || members.iter().filter(|other| is_voter(other) && is_ready(other) && id_of(other) != id_of(row));
+    let others = || members.iter().filter(|other| is_voter(other) && other.is_ready() && id_of(other) != id_of(row));
     let is_isolated = others().next().is_some() && others().all(|other| row.disconnected.contains(&id_of(other)));
-    (is_ready(row) && is_isolated).then(|| "it could not connect with any other voter again".to_owned())
+    (row.is_ready() && is_isolated).then(|| "it could not connect with any other voter again".to_owned())
 }
 
 type Link = fn(&MemberReadiness, &MemberReadiness) -> bool;
@@ -134,8 +134,12 @@ fn find(members: &[MemberReadiness], id: u64) -> Result<&MemberReadiness, String
     members.iter().find(|row| id_of(row) == id).ok_or_else(|| format!("{id:x} is not a member"))
 }
 
-fn is_ready(row: &MemberReadiness) -> bool {
-    row.error.is_empty()
+/// The names of the members that are not ready, each with the reason.
+fn not_ready<'a>(rows: impl IntoIterator<Item = &'a MemberReadiness>) -> impl Iterator<Item = (String, &'a str)> {
+    rows.into_iter().filter_map(|row| match row.readiness() {
+        Readiness::Ready => None,
+        Readiness::NotReady(reason) => Some((name_in(row), reason)),
+    })
 }
 
 fn is_voter(row: &MemberReadiness) -> bool {
@@ -143,7 +147,7 @@ fn is_voter(row: &MemberReadiness) -> bool {
 }
 
 fn are_known_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
-    let is_known = one.tells_links || other.tells_links || id_of(one) == id_of(other);
+    let is_known = one.reported_links() || other.reported_links() || id_of(one) == id_of(other);
     is_known && are_linked(one, other)
 }
 

@@ -5,6 +5,7 @@ use proto::quoratepb::{Attempt, FailedEndpoint, SizeFacts, Trial};
 use proto::reports::link_facts::Cause;
 use proto::reports::member_facts::Detail;
 use proto::reports::{ClusterFacts, IntegrityFacts, LinkFacts, MemberFacts};
+use proto::states::Readiness;
 
 use crate::facts::OTHER_CLUSTER;
 use crate::finding::shown;
@@ -73,7 +74,7 @@ impl<'a> Cluster<'a> {
     /// Whether it has answered anybody.
     pub fn is_running(&self, id: u64) -> bool {
         self.facts_of(id).is_some_and(|facts| facts.detail() > Detail::Nothing)
-            || self.links_to(id).any(|(_, link)| link.error.is_empty())
+            || self.links_to(id).any(|(_, link)| !link.has_failed())
     }
 
     /// Whether it runs, but knows nothing of the leader that the others have.
@@ -130,7 +131,7 @@ impl<'a> Cluster<'a> {
         let is_void = request == Request::Read && self.alarms(AlarmType::Corrupt).next().is_some();
         let pick = move |(id, write, read): (u64, &'a Option<Attempt>, &'a Option<Attempt>)| {
             let attempt = if request == Request::Write { write } else { read };
-            attempt.as_ref().filter(|attempt| !is_void || attempt.error.is_empty()).map(|attempt| (id, attempt))
+            attempt.as_ref().filter(|attempt| !is_void || !attempt.has_failed()).map(|attempt| (id, attempt))
         };
         own.chain(of_client).filter_map(pick)
     }
@@ -140,15 +141,13 @@ impl<'a> Cluster<'a> {
         let mut attempts = self.attempts(Request::Write).chain(self.attempts(Request::Read));
         self.is_up(id)
             && !self.has_wrong_responder(id)
-            && attempts.all(|(tried, attempt)| tried != id || attempt.error.is_empty())
+            && attempts.all(|(tried, attempt)| tried != id || !attempt.has_failed())
     }
 
     /// Whether something answers at its URL, but nobody has reached the member itself.
     pub fn has_wrong_responder(&self, id: u64) -> bool {
         let has_told_status = self.reporting().any(|facts| facts.id == id);
-        !has_told_status
-            && self.links_to(id).next().is_some()
-            && self.links_to(id).all(|(_, link)| !link.error.is_empty())
+        !has_told_status && self.links_to(id).next().is_some() && self.links_to(id).all(|(_, link)| link.has_failed())
     }
 
     /// Whether only a member of another cluster answers at its peer URL.
@@ -158,7 +157,7 @@ impl<'a> Cluster<'a> {
 
     /// Whether a link between this member and another one that is up fails, for all packets or for large ones.
     pub fn has_bad_link(&self, id: u64) -> bool {
-        let is_bad = |link: &LinkFacts| !link.error.is_empty() || link.drops_large_packets;
+        let is_bad = |link: &LinkFacts| link.has_failed() || link.drops_large_packets;
         let mut links = self.links().filter(|(from, link)| self.is_up(*from) && self.is_up(link.to));
         links.any(|(from, link)| (from == id || link.to == id) && is_bad(link))
     }
@@ -182,7 +181,7 @@ impl<'a> Cluster<'a> {
         let mut rows = readiness::rows(self);
         for (member, row) in self.members.iter().zip(&mut rows) {
             if member.id == id || self.integrity_of(member.id).is_some_and(|facts| facts.disputed) {
-                "its data may be wrong".clone_into(&mut row.error);
+                row.set_readiness(Readiness::NotReady("its data may be wrong"));
             }
         }
         self.split_endpoints.is_empty() && autopilot::readiness::failures_tolerated(&rows).is_some()

@@ -48,7 +48,7 @@ fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
         return None;
     }
     if cluster.is_cut_off(id) {
-        let failed = cluster.links().filter(|(from, link)| *from == id && !link.error.is_empty());
+        let failed = cluster.links().filter(|(from, link)| *from == id && link.has_failed());
         let failed = Some(cluster.names(failed.map(|(_, link)| link.to))).filter(|names| !names.is_empty());
         let leader = cluster.name(cluster.leader?);
         let links = failed.map(|names| format!(" It cannot connect to {names}.")).unwrap_or_default();

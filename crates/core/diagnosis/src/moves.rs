@@ -13,7 +13,7 @@ type Urls = BTreeMap<u64, Vec<String>>;
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let listed: Urls = cluster.members.iter().map(|member| (member.id, member.peer_urls.clone())).collect();
     // The flag of a member may well differ from the list, as long as the others reach it.
-    let is_missed = |id: u64| cluster.links_to(id).any(|(_, link)| !link.error.is_empty());
+    let is_missed = |id: u64| cluster.links_to(id).any(|(_, link)| link.has_failed());
     let moved: Urls = cluster
         .reporting()
         .filter(|facts| !facts.moved_to.is_empty() && facts.moved_to != listed[&facts.id] && is_missed(facts.id))

@@ -53,12 +53,12 @@ fn shared_url(cluster: &Cluster<'_>) -> Option<Finding> {
 /// A member that is missing or cut off has a finding of its own, and so does a refused certificate.
 fn broken_links(cluster: &Cluster<'_>, to: u64) -> Option<Finding> {
     let is_broken = |(from, link): &(u64, &LinkFacts)| {
-        !link.error.is_empty() && cluster.is_up(*from) && refusal_of(cluster, *from, link).is_none()
+        link.has_failed() && cluster.is_up(*from) && refusal_of(cluster, *from, link).is_none()
     };
     let broken: Vec<_> = cluster.links_to(to).filter(is_broken).filter(|_| cluster.is_up(to)).collect();
     let (first, link) = broken.first()?;
     let (name, sources) = (cluster.name(to), cluster.names(broken.iter().map(|(from, _)| *from)));
-    let works_back = cluster.links_to(*first).any(|(from, link)| from == to && link.error.is_empty());
+    let works_back = cluster.links_to(*first).any(|(from, link)| from == to && !link.has_failed());
     let known = if works_back { "The link works one way only".to_owned() } else { format!("{name} runs") };
     let remedy = if link.cause() == Cause::Closed {
         format!(

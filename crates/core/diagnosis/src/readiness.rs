@@ -3,6 +3,7 @@
 use proto::etcdserverpb::{AlarmType, Member};
 use proto::reports::member_facts::Detail;
 use proto::reports::{LinkFacts, MemberFacts, MemberReadiness};
+use proto::states::Readiness;
 
 use crate::cluster::{Cluster, Request};
 use crate::finding::shown;
@@ -15,18 +16,18 @@ const FREE_BYTES_MIN: i64 = 64_000_000;
 pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
     let row = |member: &Member| {
         let facts = cluster.facts_of(member.id).filter(|facts| facts.detail() == Detail::All);
-        let is_broken = |link: &&LinkFacts| !link.error.is_empty() || link.drops_large_packets;
+        let is_broken = |link: &&LinkFacts| link.has_failed() || link.drops_large_packets;
         let links = cluster.links().filter(|(from, _)| *from == member.id).map(|(_, link)| link);
-        let error = unready_reason(cluster, member.id);
+        let reason = unready_reason(cluster, member.id);
+        let readiness = reason.as_deref().map_or(Readiness::Ready, Readiness::NotReady);
         let obstacle = facts.and_then(|facts| start_obstacle(cluster, facts));
-        let obstacle = obstacle.or_else(|| network_obstacle(cluster, member.id, error.is_none()));
+        let obstacle = obstacle.or_else(|| network_obstacle(cluster, member.id, readiness == Readiness::Ready));
         MemberReadiness {
-            member: Some(member.clone()),
-            error: error.unwrap_or_default(),
             disconnected: links.filter(is_broken).map(|link| link.to).collect(),
             tells_links: facts.is_some(),
             start_obstacle: obstacle.unwrap_or_default(),
             tells_all: facts.is_some_and(|facts| facts.tells_next_start),
+            ..MemberReadiness::new(member.clone(), readiness)
         }
     };
     cluster.members.iter().map(row).collect()
@@ -91,7 +92,7 @@ fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<St
     let from_it = || cluster.links().filter(|(from, _)| *from == id).map(|(_, link)| link);
     let with_others = || from_it().map(|link| (link.to, link)).chain(cluster.links_to(id));
     let voters = || cluster.members.iter().filter(|member| !member.is_learner).map(|member| member.id);
-    let can_connect = |voter: &u64| with_others().any(|(other, link)| other == *voter && link.error.is_empty());
+    let can_connect = |voter: &u64| with_others().any(|(other, link)| other == *voter && !link.has_failed());
     let others_needed = (autopilot::majority(voters().count()) - 1).max(1);
     let lacks_majority = voters().filter(can_connect).count() < others_needed;
     if let Some((_, link)) = with_others().find(|(_, link)| link.has_old_connection).filter(|_| lacks_majority) {
@@ -102,8 +103,8 @@ fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<St
     }
     // A leader that runs etcd does not tell whether it could connect.
     let leader = cluster.leader.filter(|_| is_ready)?;
-    let fails = from_it().any(|link| link.to == leader && !link.error.is_empty());
-    let works_back = cluster.links_to(id).any(|(from, link)| from == leader && link.error.is_empty());
+    let fails = from_it().any(|link| link.to == leader && link.has_failed());
+    let works_back = cluster.links_to(id).any(|(from, link)| from == leader && !link.has_failed());
     let why = format!("it could not connect with the leader {} again", cluster.name(leader));
     (fails && !works_back).then(|| format!("{why}; mend that link, or move the leader"))
 }

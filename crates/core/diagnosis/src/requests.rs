@@ -30,7 +30,7 @@ fn attempts<'a>(cluster: &Cluster<'a>, request: Request) -> impl Iterator<Item =
 }
 
 fn failing(cluster: &Cluster<'_>, request: Request) -> Option<Finding> {
-    let failed: Vec<_> = attempts(cluster, request).filter(|(_, attempt)| !attempt.error.is_empty()).collect();
+    let failed: Vec<_> = attempts(cluster, request).filter(|(_, attempt)| attempt.has_failed()).collect();
     let (first, attempt) = *failed.first()?;
     let names = cluster.names(failed.iter().map(|(id, _)| *id));
     let (finding, what, consequence) = match request {
@@ -96,7 +96,7 @@ fn unusable_url(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {
 /// A member that is cut off does not learn of its removal. No rule about members sees it, but its clients still fail.
 fn former_member(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {
     let is_listed = cluster.members.iter().any(|member| member.id == trial.member_id);
-    let failed = [&trial.write, &trial.read].into_iter().flatten().find(|attempt| !attempt.error.is_empty())?;
+    let failed = [&trial.write, &trial.read].into_iter().flatten().find(|attempt| attempt.has_failed())?;
     (!is_listed && !cluster.members.is_empty() && cluster.split_endpoints.is_empty()).then(|| {
         warning(
             "endpoint-unreachable",

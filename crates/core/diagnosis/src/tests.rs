@@ -59,7 +59,7 @@ fn a_member_that_could_connect_only_with_a_minority_must_not_stop() {
     let mut cluster = healthy_with(10..15);
     break_links(&mut cluster, |from, to| (from < 13) != (to < 13));
     let links = cluster.facts.iter_mut().flat_map(|facts| &mut facts.links);
-    links.for_each(|link| link.has_old_connection = !link.error.is_empty());
+    links.for_each(|link| link.has_old_connection = link.has_failed());
     let rows = crate::readiness(&cluster);
     let has_obstacle = Vec::from_iter(rows.iter().map(|row| row.start_obstacle.contains("open already")));
     assert_eq!(has_obstacle, [false, false, false, true, true]);
@@ -495,7 +495,7 @@ fn the_member_at_odds_with_all_others_is_blamed_for_refused_certificates() {
                 for facts in &mut cluster.facts {
                     let is_odd = facts.id == odd;
                     facts.refused_certificate = if is_odd { "" } else { "wrong address" }.into();
-                    let broken = facts.links.iter_mut().filter(|link| !link.error.is_empty());
+                    let broken = facts.links.iter_mut().filter(|link| link.has_failed());
                     broken.for_each(|link| link.set_cause(if is_odd { from_it } else { towards_it }));
                 }
             })

@@ -4,6 +4,7 @@ use crate::AutopilotDriver;
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
 use proto::reports::MemberReadiness;
+use proto::states::Readiness;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -21,8 +22,11 @@ impl AutopilotDriver {
         let is_voter = members.iter().any(|member| member.id == own_id && !member.is_learner);
         let connected = self.last_report.borrow().links.clone().unwrap_or_default().connected;
         let row = |member: Member| {
-            let error = if member.id == own_id || connected.contains(&member.id) { "" } else { "it is silent" };
-            MemberReadiness { member: Some(member), error: error.to_owned(), ..MemberReadiness::default() }
+            let is_connected = member.id == own_id || connected.contains(&member.id);
+            MemberReadiness::new(
+                member,
+                if is_connected { Readiness::Ready } else { Readiness::NotReady("it is silent") },
+            )
         };
         let rows: Vec<MemberReadiness> = members.into_iter().map(row).collect();
         // An invalid setting means that the autopilot does nothing.

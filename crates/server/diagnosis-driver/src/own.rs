@@ -34,7 +34,7 @@ impl Doctor {
         let lacks_majority = async {
             let links = links.clone().await;
             let voters = || others.iter().filter(|other| !other.is_learner);
-            let lost = voters().filter(|voter| links.iter().any(|link| link.to == voter.id && !link.error.is_empty()));
+            let lost = voters().filter(|voter| links.iter().any(|link| link.to == voter.id && link.has_failed()));
             (2 * lost.count() >= voters().count()).then_some(())
         };
         let probes = async {

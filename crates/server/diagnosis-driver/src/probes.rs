@@ -37,7 +37,7 @@ impl Doctor {
     }
 
     pub(crate) async fn can_write_now(&self) -> bool {
-        self.probe(WriteProof::Fresh).await.is_some_and(|(write, _)| write.error.is_empty())
+        self.probe(WriteProof::Fresh).await.is_some_and(|(write, _)| !write.has_failed())
     }
 }
 

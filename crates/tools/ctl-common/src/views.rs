@@ -7,7 +7,7 @@ use proto::reports::{MemberReadiness, ReadinessResponse};
 
 /// Whether no other member can know more.
 pub fn is_complete(view: &ReadinessResponse) -> bool {
-    is_informed(view) && view.members.iter().all(|row| row.error.is_empty() || row.tells_all)
+    is_informed(view) && view.members.iter().all(|row| row.is_ready() || row.reported_all_checks())
 }
 
 /// An informed view calls a member ready only on evidence, so the one with the most ready members is the best. But each member
@@ -16,12 +16,12 @@ pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessR
     let others: Vec<ReadinessResponse> = others.filter(is_informed).collect();
     let worth = |view: &&ReadinessResponse| {
         let count = |is_counted: fn(&&MemberReadiness) -> bool| view.members.iter().filter(is_counted).count();
-        (is_informed(view), count(|row| row.error.is_empty()), count(|row| row.tells_all))
+        (is_informed(view), count(|row| row.is_ready()), count(|row| row.reported_all_checks()))
     };
     let views = || others.iter().chain([&first]);
     let mut rows = views().max_by_key(worth).unwrap_or(&first).members.clone();
     for own in views().filter_map(own_row) {
-        let same = rows.iter_mut().filter(|row| id_of(row) == id_of(own) && !row.tells_all);
+        let same = rows.iter_mut().filter(|row| id_of(row) == id_of(own) && !row.reported_all_checks());
         same.for_each(|row| row.start_obstacle.clone_from(&own.start_obstacle));
     }
     rows
@@ -35,7 +35,7 @@ pub fn is_informed(view: &ReadinessResponse) -> bool {
 /// What a member of this release says of itself.
 fn own_row(view: &ReadinessResponse) -> Option<&MemberReadiness> {
     let id = view.header?.member_id;
-    view.members.iter().find(|row| id_of(row) == Some(id) && row.tells_all)
+    view.members.iter().find(|row| id_of(row) == Some(id) && row.reported_all_checks())
 }
 
 fn id_of(row: &MemberReadiness) -> Option<u64> {

@@ -14,6 +14,7 @@ use proto::etcdserverpb::{
 };
 use proto::quoratepb::ReadinessRequest;
 use proto::reports::{MemberReadiness, ReadinessResponse};
+use proto::states::Readiness;
 
 use crate::context::Context;
 use crate::doctor::{Metrics, metrics_page};
@@ -178,8 +179,8 @@ impl<'a> Cluster<'a> {
     pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut rows = self.reported_readiness().await?;
         let ids: Vec<u64> = rows.iter().filter_map(|row| Some(row.member.as_ref()?.id)).collect();
-        let untold = rows.iter_mut().filter(|row| row.error.is_empty() && !row.tells_links);
-        join_all(untold.map(|row| self.add_links(row, &ids))).await;
+        let unreported = rows.iter_mut().filter(|row| row.is_ready() && !row.reported_links());
+        join_all(unreported.map(|row| self.add_links(row, &ids))).await;
         Ok(rows)
     }
 
@@ -231,8 +232,8 @@ impl<'a> Cluster<'a> {
     async fn readiness_seen_from_here(&self) -> Result<ReadinessResponse, Error> {
         let (cluster_id, _) = self.status().await?;
         let row = |member: Member| async move {
-            let error = self.client_of(&member, cluster_id).await.err().unwrap_or_default();
-            MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
+            let error = self.client_of(&member, cluster_id).await.err();
+            MemberReadiness::new(member, error.as_deref().map_or(Readiness::Ready, Readiness::NotReady))
         };
         let members = join_all(self.members().await?.into_iter().map(row)).await;
         Ok(ReadinessResponse { header: Some(ResponseHeader { cluster_id, ..ResponseHeader::default() }), members })
@@ -254,7 +255,7 @@ impl<'a> Cluster<'a> {
         readiness::can_remove(&rows, member.id).map_err(Halt::Wait)?;
         let (cluster_id, leader) = self.status().await?;
         if leader == member.id {
-            let ready = rows.iter().filter(|row| row.error.is_empty()).filter_map(|row| row.member.as_ref());
+            let ready = rows.iter().filter(|row| row.is_ready()).filter_map(|row| row.member.as_ref());
             let client = self.client_of(member, cluster_id).await.unwrap_or_else(|_| self.client.clone());
             // An arbiter is refused.
             for target in ready.filter(|other| !other.is_learner && stays(other)) {

@@ -112,7 +112,7 @@ impl Plan {
             }
         };
         let (name, peer_urls) = (or_given(&old.name), urls.unwrap_or_else(|| old.peer_urls.clone()));
-        let old_goes_first = rows.iter().any(|row| row.member.as_ref() == Some(old) && !row.error.is_empty());
+        let old_goes_first = rows.iter().any(|row| row.member.as_ref() == Some(old) && !row.is_ready());
         if name.is_empty() {
             return Err(Exit::bad_args("the member has never started, so the new one needs --name"));
         }

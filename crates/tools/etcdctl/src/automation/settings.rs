@@ -209,7 +209,7 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
             // Those that are down go first, or the rest might never have a ready majority.
             let rows = cluster.readiness().await?;
             let is_down =
-                |member: &Member| rows.iter().any(|row| row.member.as_ref() == Some(member) && !row.error.is_empty());
+                |member: &Member| rows.iter().any(|row| row.member.as_ref() == Some(member) && !row.is_ready());
             let next = leaving.iter().position(is_down).unwrap_or(0);
             cluster.remove(&leaving[next], stays).await.map(|()| next)
         })

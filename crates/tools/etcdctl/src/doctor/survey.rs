@@ -41,7 +41,7 @@ impl Survey {
         let Diagnosis { leader, voters, voters_up, .. } = diagnosis::diagnose(&survey.facts);
         let own_write =
             survey.facts.facts.iter().find(|facts| facts.id == leader).and_then(|facts| facts.write.as_ref());
-        if leader != 0 && 2 * voters_up > voters && own_write.is_none_or(|attempt| attempt.error.is_empty()) {
+        if leader != 0 && 2 * voters_up > voters && own_write.is_none_or(|attempt| !attempt.has_failed()) {
             super::trials::run(ctx, &mut survey.facts, &survey.answers).await;
         }
         Ok(survey)

@@ -95,9 +95,7 @@ pub async fn run(ctx: &Context, facts: &mut ClusterFacts, answers: &[(String, An
 
 impl Session {
     fn has_worked(&self) -> bool {
-        [&self.trial.write, &self.trial.read]
-            .iter()
-            .all(|it| it.as_ref().is_some_and(|attempt| attempt.error.is_empty()))
+        [&self.trial.write, &self.trial.read].iter().all(|it| it.as_ref().is_some_and(|attempt| !attempt.has_failed()))
     }
 }
 
