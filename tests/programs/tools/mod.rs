@@ -7,6 +7,7 @@ mod commands;
 mod directories;
 mod files;
 mod pipes;
+mod reference;
 mod refusals;
 mod secrets;
 mod waiting;
