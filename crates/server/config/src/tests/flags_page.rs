@@ -4,20 +4,44 @@ use std::fmt::Write as _;
 
 use crate::flags::table::{FLAGS, Key, Row, Section, SettingType, Status};
 
+const INTRODUCTION: &str = "\
+# Flags of `etcd`
+
+<!-- Generated from crates/server/config/src/flags/rows.rs. To rewrite it: UPDATE=1 cargo test -p config -->
+
+This page lists all settings of the server. [etcdctl.md](etcdctl.md) and [etcdutl.md](etcdutl.md) have those of the two tools.
+
+## Three ways to give a setting
+
+| way | example |
+|---|---|
+| a flag | `etcd --data-dir /var/lib/etcd` |
+| an environment variable | `ETCD_DATA_DIR=/var/lib/etcd etcd` |
+| a key in a YAML file that you name with `--config-file` | `data-dir: /var/lib/etcd` |
+
+**Variables.** The name is `ETCD_` and the flag's name in upper case, with `_` for `-`. If you set both a flag and its variable, the server
+uses the flag and logs that. (etcd 3.4 and later refuse to start.) The server removes quotes around the value of a variable, unless it is a
+password. If a member already has its data in a directory with such quotes in its name, it keeps using that directory.
+
+One variable has no flag: `GOMAXPROCS` sets the number of threads that serve clients. The default is one thread for each CPU.
+
+**Files.** If you use a configuration file, the server ignores all other flags and variables. The file may be UTF-8 or UTF-16. The server
+reads only its first YAML document. Numbers may be in quotes, and durations may have a unit, such as `5s`.
+
+**Old names.** The command line also accepts the names from etcd 3.2 to 3.6, such as `--experimental-initial-corrupt-check`. The server
+then logs a warning with the current name. In variables and files, an old name works only if `--compat-version` names a release that had it.
+
+## How to read the tables
+
+| column | meaning |
+|---|---|
+| type | `words` and `URLs` are lists with commas, such as `a,b`. In a file, the `words` of a flag that only Quorate has may also be a YAML list. |
+| since | The first release of etcd that has a flag of this name. `own` means that only Quorate has the flag. |
+| key in a file | `same` means the flag's name without `--`, and `none` that a file can't set it. A dot separates nested keys. |
+";
+
 pub fn flags_page() -> String {
-    let mut out = String::from(
-        "# Flags of `etcd`\n\nGenerated from the table of flags in `crates/server/config/src/flags/rows.rs` by the test \
-         `config::tests::the_page_of_flags_is_up_to_date` (`UPDATE=1` rewrites it).\n\nEach flag can also be set through an environment \
-         variable: `ETCD_` and its name in upper case, with `-` replaced by `_`. If both are set, the flag takes precedence and the log \
-         says so; etcd since 3.4 refuses to start. Quotes around the value of a variable are removed, except from passwords. A member \
-         whose data directory has such quotes in its name continues to use it.\n\nWith a configuration file, all other flags and \
-         variables are ignored. The file may be UTF-8 or UTF-16, only the first of its YAML documents is read, and numbers may be in \
-         quotes. Durations may have a unit, such as `5s`. \
-         The words of a flag that only Quorate has may be a list, or one text with commas.\n\nThe command line also accepts the names that etcd 3.2 to 3.6 had for these flags, such as \
-         `--experimental-initial-corrupt-check`, and warns with the current name. Variables and files accept them only if \
-         `--compat-version` names a release that had them.\n\n\
-         `GOMAXPROCS` sets the number of threads that serve clients; the default is one for each CPU.\n",
-    );
+    let mut out = String::from(INTRODUCTION);
     for section in Section::ALL {
         put(&mut out, format_args!("\n## {}\n\n", section.title()));
         out.push_str("| flag | type | default | since | key in a file | description |\n|---|---|---|---|---|---|\n");
@@ -45,7 +69,7 @@ fn row(out: &mut String, flag: &Row) {
         Status::Supported | Status::Hidden => String::new(),
         Status::Accepted(why) => format!(" *Accepted without effect: {why}.*"),
     };
-    let help = flag.help.replace('\n', " ").replace('|', "\\|");
+    let help = flag.help.replace('\n', " ").replace('|', "\\|").replace('<', "\\<");
     let (name, kind, since) = (flag.name, kind(flag.kind), flag.since);
     put(out, format_args!("| `--{name}` | {kind} | {default} | {since} | {key} | {help}{status} |\n"));
 }
