@@ -89,6 +89,9 @@ pub fn source() -> Vec<Suite> {
                  done",
             ),
         suite("links", "the links of the documentation lead somewhere").short(Background, "{xtask} links"),
+        suite("site", "the manual's site has all pages and no dead link, and loads nothing from other hosts")
+            .needs(&[Installed("mdbook")])
+            .short(Background, "tests/site/run"),
         suite("python", "typed Python code has no errors")
             .needs(&[Installed("python")])
             .short(Background, "tests/python-lint"),
