@@ -18,10 +18,20 @@ pub fn users() -> Vec<Suite> {
             ])
             .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
             .short(Shared, "tests/clients/run --ours {checked}"),
-        suite("recipes", "the recipes do what their page says")
-            .outer(&["recipes", "crates/net/client", "crates/server/grpc/src/concurrency"])
+        suite("recipes", "the recipes and the first programs do what their pages say")
+            .outer(&[
+                "recipes",
+                "docs/first-program.md",
+                "tests/pages/replay",
+                "crates/net/client",
+                "crates/server/grpc/src/concurrency",
+            ])
             .needs(&[Installed("clients"), Installed("python")])
-            .short(Shared, "{cache}/venv/bin/python recipes/run --ours {checked}"),
+            .short(
+                Shared,
+                "{cache}/venv/bin/python recipes/run --ours {checked}
+                 PATH={cache}/venv/bin:$PATH tests/pages/replay --ours {checked} docs/first-program.md",
+            ),
         suite("http2", "the server conforms to HTTP/2, by the strict mode of h2spec")
             .outer(&["tests/http2", "crates/core/http2", "crates/net/httpserver"])
             .needs(&[Installed("h2spec"), Program("curl")])
@@ -31,7 +41,8 @@ pub fn users() -> Vec<Suite> {
             .needs(&[Program("curl"), Program("openssl"), Program("cfssl"), Program("git")])
             .short(
                 Shared,
-                "tests/pages/run --ours {checked} README.md \\
+                "tests/pages/replay --ours {checked} docs/getting-started.md
+                 tests/pages/run --ours {checked} README.md \\
                  docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,import-export}.md",
             ),
         suite(
