@@ -24,13 +24,13 @@ def check_restored(machines: Machines, value: str, old_revision: int, among: tup
 def restore_after_a_drill(machines: Machines) -> None:
     before = machines.state()
     check("keep it up to date" in machines.follow("Test the backup"), "the drill has not checked the members")
-    machines.refuses(f"echo 'the next pasted line' | {RESTORE}", 1, "nothing was changed")
+    machines.refuses(f"echo 'the next pasted line' | {RESTORE}", 1, "this was not done")
     check(machines.state() == before, "a drill or a refused restore has changed something")
     machines.sh("cp -r prod before-restore")
     # The archive gets this write only while the members stop.
     late_write = f"{CTL} put /state 'after the drill'"
     revision = put(machines, "before the question")
-    answer = f"{{ until grep -q 'type its name' asked; do sleep 0.1; done; {late_write} >&2; echo prod; }}"
+    answer = f"{{ until grep -q 'type the' asked; do sleep 0.1; done; {late_write} >&2; echo prod; }}"
     printed = machines.sh(f": >asked; {answer} | {machines.take('Restore the cluster').strip()} | tee asked")
     check(re.search("Loses: +nothing", printed) and "write the archive" in printed, printed)
     check_restored(machines, "after the drill", revision)
@@ -90,7 +90,10 @@ def restore_given_up(machines: Machines) -> None:
     for number in MEMBERS:
         machines.on(number, "rm /etc/systemd/system/etcd.service.d/quorate-restore.conf; systemctl daemon-reload; systemctl start --no-block etcd")
     revision = put(machines, "after giving up")
-    machines.refuses(f"echo no | {RESTORE}", 1, "That no longer counts")
+    before = machines.state()
+    machines.refuses(f"echo no | {RESTORE}", 1, "this was not done")
+    check(machines.state() == before, "a restore was given up without consent")
+    machines.refuses(f"(echo prod; echo no) | {RESTORE}", 1, "That no longer counts")
     machines.sh("etcdutl cluster deliver prod; etcdutl cluster drill prod")
     check(put(machines, "after giving up") == revision + 1, "it is no longer the old cluster")
 
@@ -140,7 +143,7 @@ def all_machines_are_new(machines: Machines) -> None:
     for number in MEMBERS:
         machines.boot(number)
         machines.on(number, "apt-get install -y ./etcd-*.deb")
-    machines.refuses(f"echo no | {RESTORE}", 1, "This is a new one")
+    check("is given up" in machines.sh(f"(echo prod; echo no) | {RESTORE} || true"), "a lost restore is not given up")
     machines.refuses("etcdutl cluster deliver prod", 1, RESTORE)
     check(RESTORE in machines.sh("etcdutl cluster status prod || true"), "the status names another step")
     machines.sh(f"echo prod | {RESTORE}")

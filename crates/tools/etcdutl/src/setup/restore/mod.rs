@@ -88,7 +88,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let noted = machines.iter().find_map(|machine| serde_json::from_str(&machine.facts().ok()?.fence?).ok());
     let earlier = record::unfinished(&directory)?.map(|restore| restore.choice).or(noted);
-    let unfinished = resume::unfinished(&mut directory, &machines, flags.get(GONE))?;
+    let unfinished = resume::unfinished(&mut directory, &machines, flags)?;
     let choice = match earlier.filter(|earlier| choice.continues(earlier) && !earlier.typed.is_empty()) {
         // Somebody has gone back to the old cluster, so the earlier choice would drop its new writes.
         Some(earlier) if unfinished.is_none() && Live::new(&directory)?.members().is_ok() => {
@@ -162,7 +162,7 @@ fn begin(
     let highest = archived.max(running.map(|header| header.revision));
     let plan = Plan::new(directory, machines, backup.as_ref(), &live, &source, highest, flags)?;
     print(&plan.text(&source)?)?;
-    confirm(directory, flags, "replace the cluster with this")?;
+    confirm(directory, flags, "restore this")?;
 
     let stopped = plan.stop_old_members(&live, &choice);
     newer = backup.as_ref().filter(|_| stopped.is_ok() && archive.is_some()).map(Backup::open);
@@ -219,11 +219,11 @@ fn confirm(directory: &Directory, flags: &Values, what: &str) -> Result<(), Exit
     if flags.get(YES) {
         return Ok(());
     }
-    print(&format!("To {what}, type its name, {}: ", directory.name()))?;
+    print(&format!("To {what}, type the cluster's name, {}: ", directory.name()))?;
     let answer = std::io::stdin().lock().lines().next().transpose()?;
     match answer.is_some_and(|answer| answer.trim() == directory.name()) {
         true => Ok(()),
-        false => Err(Exit::error("that was not the name, so nothing was changed. Scripts can answer with --yes")),
+        false => Err(Exit::error("that was not the name, so this was not done. Scripts can answer with --yes")),
     }
 }
 

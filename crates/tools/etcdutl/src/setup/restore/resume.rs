@@ -1,8 +1,10 @@
 //! What to do about a restore that was recorded, but not finished. Anything may have happened to the machines since.
 
 use cli::exit::Exit;
+use cli::{Values, print};
 
 use super::record::{self, Restore};
+use super::{GONE, confirm};
 use crate::setup::backup::Backup;
 use crate::setup::directory::Directory;
 use crate::setup::machines::Machine;
@@ -27,16 +29,26 @@ enum Decision {
     AwaitMachines,
 }
 
-/// Returns the restore if it can be finished. Otherwise the directory is ready for a new one.
-pub fn unfinished(directory: &mut Directory, machines: &[Machine], gone: &[String]) -> Result<Option<Restore>, Exit> {
+/// Returns the restore if it can be finished. Otherwise the operator gives it up, and the directory is ready for a new one.
+pub fn unfinished(directory: &mut Directory, machines: &[Machine], flags: &Values) -> Result<Option<Restore>, Exit> {
     let Some(restore) = record::unfinished(directory)? else { return Ok(None) };
+    let gone = flags.get(GONE);
     let state = |name: &String| match machines.iter().find(|machine| machine.name == *name) {
         Some(machine) if machine.is_reached() || !gone.contains(name) => observe(machine, &restore),
         _ => Voter::Lost,
     };
     match decide(&Vec::from_iter(restore.voters.iter().map(state)), restore.majority) {
         Decision::Finish => Ok(Some(restore)),
-        Decision::GiveUp => give_up(directory, machines, restore).map(|()| None),
+        Decision::GiveUp => {
+            print(&format!(
+                "The restore of {} is unfinished. It can't be finished, because machines have lost its data or run the old \
+                 cluster again.\n",
+                restore.time
+            ))?;
+            confirm(directory, flags, "give it up")?;
+            give_up(directory, machines, restore)?;
+            print("That restore is given up. What follows is a new one.\n").map(|()| None)
+        }
         Decision::AwaitMachines => Err(Exit::error(format!(
             "an unfinished restore has its data on {}, and too few of them can be reached. Name those that are lost in --gone",
             restore.voters.join(", ")
@@ -74,7 +86,6 @@ fn decide(voters: &[Voter], majority: usize) -> Decision {
 }
 
 fn give_up(directory: &mut Directory, machines: &[Machine], restore: Restore) -> Result<(), Exit> {
-    cli::errln!("note: the restore of {} was not finished, and can't be any more. This is a new one.", restore.time);
     let backup = Backup::of(directory, machines)?;
     if let (Some(backup), Some(new), Some(former)) = (backup, &restore.archive, &restore.former_archive) {
         // The new cluster has run after all, so its archive is the current one.
