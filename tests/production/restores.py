@@ -32,7 +32,7 @@ def restore_after_a_drill(machines: Machines) -> None:
     revision = put(machines, "before the question")
     answer = f"{{ until grep -q 'type the' asked; do sleep 0.1; done; {late_write} >&2; echo prod; }}"
     printed = machines.sh(f": >asked; {answer} | {machines.take('Restore the cluster').strip()} | tee asked")
-    check(re.search("Loses: +nothing", printed) and "write the archive" in printed, printed)
+    check(re.search("Loses: +no keys", printed) and "write the archive" in printed, printed)
     check_restored(machines, "after the drill", revision)
     machines.await_no_finding()
     machines.on(1, "etcdutl snapshot status /var/lib/etcd/prod.etcd/before-*/member/snap/db")

@@ -140,7 +140,7 @@ impl<'a> Plan<'a> {
         let lost = match self.highest {
             _ if self.is_foreign => "ALL PRESENT DATA. The file is from a cluster with other members".to_owned(),
             _ if self.is_lossless => {
-                "nothing; the archive's last pieces are fetched after the members have stopped".to_owned()
+                "no keys; the archive's last pieces are fetched after the members have stopped".to_owned()
             }
             Some(highest) if highest > revision => {
                 format!("all writes after that; the cluster has reached revision {highest}")
