@@ -54,6 +54,19 @@ def changed_settings(machines: Machines) -> None:
     machines.sh(DELIVER)
 
 
+def settings_that_cannot_start(machines: Machines) -> None:
+    """No check finds that the machines lack a directory. Meanwhile, root has another password than the directory says."""
+    set_password = "etcdctl --context prod user passwd root --interactive=false"
+    others = machines.state()[2:4]
+    machines.sh(f"echo other | {set_password}; echo 'log-outputs: [/nowhere/etcd.log]' | tee -a prod/members/*/etcd.yml")
+    printed = machines.sh(f"{DELIVER} --wait 3s 2>&1 && exit 1; true")
+    check(re.search("m1 .* is not ready", printed) and printed.count("keeps its former settings") == 2, printed)
+    check("root has another password" in printed, printed)
+    check(machines.state()[2:4] == others, "the settings have reached a member that would fail with them at its next boot")
+    machines.sh(f"{set_password} <prod/operator/root-password; sed -i /nowhere/d prod/members/*/etcd.yml")
+    check(machines.sh(DELIVER).count("up to date") == 2, "a working member was restarted")
+
+
 def two_operators(machines: Machines) -> None:
     machines.sh("cp -r prod colleague; echo '# The colleague.' | tee -a colleague/members/*/etcd.yml")
     machines.sh("echo '# The first operator.' >>prod/members/m3/etcd.yml")

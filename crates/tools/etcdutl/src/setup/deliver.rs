@@ -63,6 +63,8 @@ pub const COMMAND: Command = Command {
 /// For an answer that changes soon or not at all, such as that of `can-stop` when the member before has just become ready.
 const SHORT_WAIT: Duration = Duration::from_secs(20);
 
+const OTHER_FAILED: &str = "another member has not become ready";
+
 /// The outcome for each member, as a sentence.
 pub type Report = Vec<Result<String, String>>;
 
@@ -195,6 +197,8 @@ pub struct Delivery<'a> {
     overrides: Vec<&'a str>,
     /// By member.
     pub offers: Vec<Result<Changes, Obstacle>>,
+    /// By member: whether its process runs, but has not served yet.
+    is_starting: Vec<bool>,
 }
 
 impl<'a> Delivery<'a> {
@@ -225,7 +229,9 @@ impl<'a> Delivery<'a> {
                 lines.trim_end()
             )));
         }
-        Ok(Delivery { directory, machines, payloads, overrides, offers })
+        let is_starting = |machine: &Machine| machine.facts().is_ok_and(|facts| facts.service == Service::Starting);
+        let is_starting = machines.iter().map(is_starting).collect();
+        Ok(Delivery { directory, machines, payloads, overrides, offers, is_starting })
     }
 
     pub fn carry_out(self, wait: Duration) -> Result<Report, Exit> {
@@ -233,35 +239,32 @@ impl<'a> Delivery<'a> {
         let mut report = Report::new();
         for (index, offer) in self.offers.iter().enumerate() {
             report.push(match offer {
-                Ok(changes) => {
-                    // No machine may get a version that the directory lacks.
-                    self.payloads[index].store(self.directory, &self.directory.members[index])?;
-                    self.machines[index].install(&self.overrides).map(|()| summary(changes))
-                }
+                Ok(changes) if self.is_installed_late(index) => Ok(summary(changes)),
+                Ok(changes) => self.install(index)?.map(|()| summary(changes)),
                 Err(obstacle) => Err(obstacle.text().to_owned()),
             });
         }
-        let with_step = |report: &Report, steps: &[Step]| -> Vec<usize> {
-            let has_step =
-                |index: &usize| self.offers[*index].as_ref().is_ok_and(|changes| steps.contains(&changes.step));
-            (0..report.len()).filter(|index| report[*index].is_ok()).filter(has_step).collect()
-        };
         // A member that has never served can't be missed, and may wait for the very change.
-        let is_starting =
-            |index: &usize| self.machines[*index].facts().is_ok_and(|facts| facts.service == Service::Starting);
         let (stuck, serving): (Vec<usize>, Vec<usize>) =
-            with_step(&report, &[Step::Restart]).into_iter().partition(is_starting);
+            self.with_step(&report, &[Step::Restart]).into_iter().partition(|index| self.is_starting[*index]);
         for index in &stuck {
             report[*index] = self.machines[*index].restart().and(report[*index].clone());
         }
-        let mut awaited = with_step(&report, &[Step::Start, Step::Renew]);
+        let mut awaited = self.with_step(&report, &[Step::Start, Step::Renew]);
         awaited.extend(stuck.into_iter().filter(|index| report[*index].is_ok()));
         let mut has_failed = self.await_ready(&live, &awaited, wait, &mut report).is_err();
         let mut can_stop_wait = SHORT_WAIT;
         for index in serving {
             let machine = &self.machines[index];
+            if self.is_installed_late(index) {
+                let installed = if has_failed { Err(OTHER_FAILED.to_owned()) } else { self.install(index)? };
+                if let Err(why) = installed {
+                    report[index] = Err(format!("keeps its former settings: {why}"));
+                    continue;
+                }
+            }
             let verdict = match has_failed {
-                true => Err("another member has not become ready".to_owned()),
+                true => Err(OTHER_FAILED.to_owned()),
                 false => persist(can_stop_wait.min(wait), || can_stop(&live.readiness()?, &machine.name)),
             };
             if let Err(why) = verdict.and_then(|()| machine.restart()) {
@@ -272,8 +275,34 @@ impl<'a> Delivery<'a> {
             has_failed = self.await_ready(&live, &[index], wait, &mut report).is_err();
         }
         // These had no reason to fail, so they get little time.
-        let _in_report = self.await_ready(&live, &with_step(&report, &[Step::Keep]), SHORT_WAIT.min(wait), &mut report);
+        let unchanged = self.with_step(&report, &[Step::Keep]);
+        let _in_report = self.await_ready(&live, &unchanged, SHORT_WAIT.min(wait), &mut report);
         Ok(report)
+    }
+
+    /// Only a start proves that settings work. So a serving member gets new ones just before its own restart, and not at all
+    /// if another member has failed: it would fail too at its next boot. Certificates are never held back, because the member
+    /// that restarts first may need the others to have them.
+    fn is_installed_late(&self, index: usize) -> bool {
+        let changes_no_certificate = |changes: &Changes| !changes.files.iter().any(|name| name.ends_with(".pem"));
+        let Ok(changes) = &self.offers[index] else { return false };
+        changes.step == Step::Restart
+            && !self.is_starting[index]
+            && !changes.files.is_empty()
+            && changes_no_certificate(changes)
+    }
+
+    /// The outer error is the directory's, and the inner one the machine's.
+    fn install(&self, index: usize) -> Result<Result<(), String>, Exit> {
+        // No machine may get a version that the directory lacks.
+        self.payloads[index].store(self.directory, &self.directory.members[index])?;
+        Ok(self.machines[index].install(&self.overrides))
+    }
+
+    /// The members that have not failed so far, and need one of these steps.
+    fn with_step(&self, report: &Report, steps: &[Step]) -> Vec<usize> {
+        let has_step = |index: &usize| self.offers[*index].as_ref().is_ok_and(|changes| steps.contains(&changes.step));
+        (0..report.len()).filter(|index| report[*index].is_ok()).filter(has_step).collect()
     }
 
     fn await_ready(&self, live: &Live, members: &[usize], wait: Duration, report: &mut Report) -> Result<(), String> {
