@@ -7,6 +7,8 @@
 //! users/NAME/     all that one application needs
 //! ```
 
+mod issuing;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions, TryLockError};
@@ -15,18 +17,17 @@ use std::path::{Path, PathBuf};
 
 use cli::exit::Exit;
 use ctl_common::contexts;
-use rcgen::KeyPair;
 use serde::{Deserialize, Serialize};
 use tls::UnixTime;
 
-use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity};
+pub use self::issuing::Reissue;
+use super::certificates::{CA_DAYS, Ca};
 use super::credentials::Credentials;
 use super::files::{self, Files, PUBLIC, SECRET, failed};
 use super::member_config::{self, Member};
-use super::names::{self, Machine, ROOT};
-use super::payload::{CA_ROUNDS, FORMER_TOKENS, Payload};
-use super::rounds::{Generation, Port, Stage};
-use super::trust::{OwnCas, TrustedCa};
+use super::names::{self, Machine};
+use super::payload::{FORMER_TOKENS, Payload};
+use super::rounds::{Port, Stage};
 
 pub const CAS: &str = "operator/ca";
 pub const ROOT_PASSWORD: &str = "root-password";
@@ -39,14 +40,6 @@ pub struct Archive {
     pub url: String,
     pub is_directory: bool,
     pub credentials: Option<Credentials>,
-}
-
-/// Which certificates an update issues again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Reissue {
-    All,
-    /// Those that are missing, have expired, lack a name, or are not of the issuing CA.
-    Invalid,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -176,48 +169,6 @@ impl Directory {
         self.record.ca
     }
 
-    /// That of a certificate that is issued now.
-    pub fn validity(&self) -> Validity {
-        Validity { now: self.now, days: self.record.certificate_days }
-    }
-
-    pub fn ca(&self, port: Port, generation: Generation) -> Result<Ca, Exit> {
-        Ca::load(&self.ca_pair(port, generation), self.now)
-    }
-
-    /// Whether the CA can issue certificates. `rebuild` records one that can't.
-    pub fn has_key(&self, port: Port, generation: Generation) -> bool {
-        !self.ca_pair(port, generation).key.with_extension("lost").exists()
-    }
-
-    /// A certificate of a CA without a key. It shows whether a member still trusts that CA.
-    pub fn witness(&self, port: Port, generation: Generation) -> Pair {
-        Pair::new(&self.files.root.join(CAS), &format!("{}-{generation}-witness", port.name()))
-    }
-
-    /// Records CAs of which only the certificates are left, and a certificate that may be one of theirs.
-    pub fn adopt_keyless_ca(&self, port: Port, generation: Generation, cas: &str, issued: &Pair) -> Result<(), Exit> {
-        let (pair, witness) = (self.ca_pair(port, generation), self.witness(port, generation));
-        self.files.write(&pair.cert, cas, PUBLIC)?;
-        self.files.write(
-            &pair.key.with_extension("lost"),
-            "The key of this CA was lost with the former directory.\n",
-            PUBLIC,
-        )?;
-        let mut own = OwnCas::default();
-        own.insert(self.ca_name(port, generation), &pair.cert);
-        if !own.is_foreign(&issued.cert) && issued.load().is_ok() {
-            self.files.write(&witness.cert, files::read(&issued.cert)?, PUBLIC)?;
-            self.files.write(&witness.key, files::read(&issued.key)?, SECRET)?;
-        }
-        Ok(())
-    }
-
-    /// Whether the file has a certificate of another issuer.
-    pub fn is_foreign(&self, certificate: &Path) -> bool {
-        self.own_cas().is_foreign(certificate)
-    }
-
     /// Makes the members those of the cluster with this token. Machines with the former one will set their data aside.
     pub fn change_cluster(&mut self, former_token: &str, token: &str, archive_url: Option<&str>) -> Result<(), Exit> {
         for member in &mut self.members {
@@ -291,47 +242,6 @@ impl Directory {
         self.files.write(&self.files.root.join(RECORD), &text, PUBLIC)
     }
 
-    /// Brings certificates, trusted CAs and lists of endpoints in line with the stage, the members and the users.
-    pub fn update(&self, reissue: Reissue) -> Result<(), Exit> {
-        let (client_ca, client_bundle) = self.issuer_and_bundle(Port::Client)?;
-        let (peer_ca, peer_bundle) = self.issuer_and_bundle(Port::Peer)?;
-        let own = self.own_cas();
-        for member in &self.members {
-            for (port, ca, bundle) in [(Port::Client, &client_ca, &client_bundle), (Port::Peer, &peer_ca, &peer_bundle)]
-            {
-                let pair = Pair::new(&member.path, port.stem());
-                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle, &own)?;
-                if self.keeps_foreign(&pair, &own, reissue) {
-                    continue;
-                }
-                // Clients may use a name that somebody has added to the certificate.
-                let mut hosts: BTreeSet<String> = member.urls(port).iter().map(|url| url.host().to_owned()).collect();
-                for host in pair.hosts().into_iter().filter(|host| hosts.insert(host.clone())) {
-                    self.note(format!(
-                        "{} keeps the name {host:?}; to drop it, delete that file and renew",
-                        pair.cert.display()
-                    ));
-                }
-                self.certify(
-                    ca,
-                    &pair,
-                    &Subject::Member { name: &member.name, hosts: Vec::from_iter(hosts) },
-                    reissue,
-                )?;
-            }
-            self.files.write(&member.path.join(CA_ROUNDS), format!("{}\n", self.stage().rounds()), PUBLIC)?;
-        }
-        for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.trust(&path.join("ca.pem"), &client_bundle, &own)?;
-            let pair = Pair::new(path, "client");
-            if !self.keeps_foreign(&pair, &own, reissue) {
-                self.certify(&client_ca, &pair, &Subject::User(user), reissue)?;
-            }
-        }
-        self.update_endpoints()?;
-        self.store_payloads()
-    }
-
     /// Brings the lists of endpoints in line with the members, some of which the operator may have deleted.
     pub fn update_endpoints(&self) -> Result<(), Exit> {
         let endpoints: Vec<String> =
@@ -347,7 +257,7 @@ impl Directory {
         for path in [&self.operator()].into_iter().chain(self.users.iter().map(|(_, path)| path)) {
             let context = path.join(contexts::FILE);
             let text =
-                if context.try_exists()? { files::read(&context)? } else { include_str!("context.yml").to_owned() };
+                if context.try_exists()? { files::read(&context)? } else { include_str!("../context.yml").to_owned() };
             self.write_with(&context, &text, "endpoints", endpoints.clone().into())?;
         }
         Ok(())
@@ -355,18 +265,6 @@ impl Directory {
 
     fn store_payloads(&self) -> Result<(), Exit> {
         self.members.iter().try_for_each(|member| Payload::of(self, member)?.store(self, member))
-    }
-
-    /// A certificate of another issuer is the operator's business, even if it has expired.
-    fn keeps_foreign(&self, pair: &Pair, own: &OwnCas, reissue: Reissue) -> bool {
-        let is_foreign = own.is_foreign(&pair.cert);
-        if is_foreign && reissue == Reissue::All {
-            self.note(format!(
-                "{} is from another issuer, so renew it there; delete it to get one of this cluster",
-                pair.cert.display()
-            ));
-        }
-        is_foreign
     }
 
     /// Gives root's context the cluster's name, unless that is taken. Returns what `--context` needs to find it.
@@ -443,26 +341,6 @@ impl Directory {
         if changed == text && path.exists() { Ok(()) } else { self.files.write(path, changed, PUBLIC) }
     }
 
-    fn own_cas(&self) -> OwnCas {
-        let mut own = OwnCas::default();
-        for generation in 1..=*self.stage().involved().end() {
-            for port in Port::BOTH {
-                own.insert(self.ca_name(port, generation), &self.ca_pair(port, generation).cert);
-            }
-        }
-        own
-    }
-
-    /// Replaces the cluster's own CAs in a file, and keeps all others.
-    fn trust(&self, file: &Path, bundle: &str, own: &OwnCas) -> Result<(), Exit> {
-        let mut text = bundle.to_owned();
-        for TrustedCa { name, pem, .. } in own.others_in(file)? {
-            self.note(format!("{} goes on trusting the CA {name:?} until you remove it there", file.display()));
-            text += &pem;
-        }
-        self.files.write(file, &text, PUBLIC)
-    }
-
     /// Prints each note once, although a command may update the files twice.
     pub fn note(&self, text: String) {
         if self.notes.borrow_mut().insert(text.clone()) {
@@ -470,48 +348,8 @@ impl Directory {
         }
     }
 
-    fn ca_name(&self, port: Port, generation: Generation) -> String {
-        format!("{} {} CA {generation}", self.record.name, port.name())
-    }
-
-    /// The CA that issues a port's certificates, and the PEM text of those that it trusts.
-    fn issuer_and_bundle(&self, port: Port) -> Result<(Ca, String), Exit> {
-        let stage = self.stage();
-        for generation in stage.involved().filter(|generation| self.has_key(port, *generation)) {
-            Ca::extend(&self.files, &self.ca_pair(port, generation), &self.ca_name(port, generation), self.validity())?;
-        }
-        let bundle: Result<String, Exit> =
-            stage.trusted().map(|generation| files::read(&self.ca_pair(port, generation).cert)).collect();
-        let issuer = stage.issuer();
-        let ca = match self.has_key(port, issuer) {
-            true => self.ca(port, issuer)?,
-            false => Ca::load_in_place_of(&self.ca_pair(port, issuer).cert, &self.ca_pair(port, issuer + 1), self.now)?,
-        };
-        Ok((ca, bundle?))
-    }
-
-    /// A renewal keeps the key, so that nobody can read a certificate with the wrong one. A new CA brings new keys.
-    fn certify(&self, ca: &Ca, pair: &Pair, subject: &Subject, reissue: Reissue) -> Result<(), Exit> {
-        let key = match pair.load() {
-            Ok((certificate, key))
-                if ca.verify(&certificate, self.now).is_ok() && subject.is_named_in(&certificate) =>
-            {
-                match reissue {
-                    Reissue::All => key,
-                    Reissue::Invalid => return Ok(()),
-                }
-            }
-            _ => KeyPair::generate()?,
-        };
-        ca.issue(&self.files, pair, subject, &key, self.validity())
-    }
-
     fn member_path(&self, machine: &Machine) -> PathBuf {
         self.files.root.join("members").join(&machine.name)
-    }
-
-    pub fn ca_pair(&self, port: Port, generation: Generation) -> Pair {
-        Pair::new(&self.files.root.join(CAS), &format!("{}-{generation}", port.name()))
     }
 }
 
