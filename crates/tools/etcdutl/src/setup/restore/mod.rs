@@ -31,6 +31,7 @@ use super::deliver::{self, ALLOW_INVALID, ALLOW_OLDER, Delivery, REPLACE_MEMBER,
 use super::directory::Directory;
 use super::live::Live;
 use super::machines::{self, Access, Machine, SSH_USER};
+use super::payload::Payload;
 use crate::archive::restore::{TO_REVISION, TO_TIME};
 
 const NO_ARCHIVE: &str = "the members have no archive-to; give a file of 'etcdctl snapshot save' with --snapshot-file";
@@ -77,27 +78,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let payloads = deliver::payloads(&directory)?;
     let mut machines = machines::connect(&directory.members, flags.get(SSH_USER), Access::Change)?;
     let overrides = deliver::overrides(flags, &[ALLOW_INVALID, ALLOW_OLDER, REPLACE_MEMBER]);
-    for (machine, payload) in machines.iter_mut().zip(&payloads) {
-        // It is better to stop a member than to believe that it is gone, but a broken machine must not block the restore.
-        if flags.get(GONE).contains(&machine.name)
-            && machine.is_reached()
-            && let Err(obstacle) = machine.offer(payload, &Vec::from_iter(overrides.iter().map(String::as_str)))
-        {
-            machine.leave_out(obstacle.text());
-        }
-    }
+    leave_out_broken(&mut machines, &payloads, flags.get(GONE), &overrides);
     let noted = machines.iter().find_map(|machine| serde_json::from_str(&machine.facts().ok()?.fence?).ok());
     let earlier = record::unfinished(&directory)?.map(|restore| restore.choice).or(noted);
     let unfinished = resume::unfinished(&mut directory, &machines, flags)?;
-    let choice = match earlier.filter(|earlier| choice.continues(earlier) && !earlier.typed.is_empty()) {
-        // Somebody has gone back to the old cluster, so the earlier choice would drop its new writes.
-        Some(earlier) if unfinished.is_none() && Live::new(&directory)?.members().is_ok() => {
-            let typed = ctl_common::archive::shown(earlier.typed.as_bytes());
-            cli::errln!("note: an interrupted restore had {typed}. That no longer counts, because the cluster works.");
-            choice
-        }
-        earlier => earlier.unwrap_or(choice),
-    };
+    let choice = carry_over(choice, earlier, &directory, unfinished.as_ref())?;
     if !choice.typed.is_empty() {
         print(&format!("Chosen with {}\n", ctl_common::archive::shown(choice.typed.as_bytes())))?;
     }
@@ -116,6 +101,39 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         None => begin(&directory, &machines, choice, flags, &overrides)?,
     };
     finish(&mut directory, &machines, restore, flags, &overrides)
+}
+
+/// It is better to stop a member than to believe that it is gone. So a machine in `--gone` takes part if it can, but it must not
+/// block the restore if it is broken.
+fn leave_out_broken(machines: &mut [Machine], payloads: &[Payload], gone: &[String], overrides: &[String]) {
+    let overrides = Vec::from_iter(overrides.iter().map(String::as_str));
+    for (machine, payload) in machines.iter_mut().zip(payloads) {
+        if gone.contains(&machine.name)
+            && machine.is_reached()
+            && let Err(obstacle) = machine.offer(payload, &overrides)
+        {
+            machine.leave_out(obstacle.text());
+        }
+    }
+}
+
+/// The choice of an interrupted run stays valid, unless this run makes another one.
+fn carry_over(
+    choice: Choice,
+    earlier: Option<Choice>,
+    directory: &Directory,
+    unfinished: Option<&Restore>,
+) -> Result<Choice, Exit> {
+    let Some(earlier) = earlier.filter(|earlier| choice.continues(earlier) && !earlier.typed.is_empty()) else {
+        return Ok(choice);
+    };
+    // Somebody has gone back to the old cluster, so the earlier choice would drop its new writes.
+    if unfinished.is_none() && Live::new(directory)?.members().is_ok() {
+        let typed = ctl_common::archive::shown(earlier.typed.as_bytes());
+        cli::errln!("note: an interrupted restore had {typed}. That no longer counts, because the cluster works.");
+        return Ok(choice);
+    }
+    Ok(earlier)
 }
 
 pub fn refuse_if_unfinished(directory: &Directory) -> Result<(), Exit> {

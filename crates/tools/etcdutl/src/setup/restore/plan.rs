@@ -75,23 +75,18 @@ impl<'a> Plan<'a> {
         flags: &Values,
     ) -> Result<Plan<'a>, Exit> {
         let contents = source.contents()?;
-        let (mut listed, mut sizes, mut places) = (Vec::new(), Vec::new(), Vec::new());
-        for (own, machine) in directory.members.iter().zip(machines) {
-            let peer_urls = own.urls(Port::Peer).iter().map(ToString::to_string).collect();
-            let member = Member { name: own.name.clone(), peer_urls, ..Member::default() };
+        let listed = Vec::from_iter(directory.members.iter().map(as_listed));
+        let (mut sizes, mut places) = (Vec::new(), Vec::new());
+        for ((own, member), machine) in directory.members.iter().zip(&listed).zip(machines) {
             sizes.extend(own.settings()?.automation.size);
-            listed.push(member.clone());
             if machine.is_reached() {
-                places.push(Place { machine, member, facts: machine.facts().map_err(|why| at(machine, &why))? });
+                let facts = machine.facts().map_err(|why| at(machine, &why))?;
+                places.push(Place { machine, member: member.clone(), facts });
             }
         }
         let running = live.members().ok();
-        let archived_size = contents.size.filter(|_| matches!(source, Source::Archived { .. })).unwrap_or(0);
-        let size = match &running {
-            // A member that has just joined may be about to get its vote.
-            Some(members) => members.iter().filter(|member| !member.is_learner).count().max(archived_size),
-            None => contents.size.or(sizes.first().copied()).unwrap_or(listed.len()),
-        };
+        let configured_size = sizes.first().copied().unwrap_or(listed.len());
+        let size = wanted_voters(running.as_deref(), source, contents.size, configured_size);
         // Spares may have been placed as such, for example at another site.
         let mut spares = running.clone().unwrap_or_else(|| contents.members.clone());
         spares.retain(|member| member.is_learner);
@@ -239,6 +234,23 @@ impl<'a> Plan<'a> {
                 format!("Nothing was restored. {} may still be stopped, so run this command again.", stopped.join(", "))
             }
         }
+    }
+}
+
+/// A member of the directory, as a cluster's list of members would have it.
+fn as_listed(member: &member_config::Member) -> Member {
+    let peer_urls = member.urls(Port::Peer).iter().map(ToString::to_string).collect();
+    Member { name: member.name.clone(), peer_urls, ..Member::default() }
+}
+
+/// How many voters the new cluster should have. The old cluster knows that best, then the backup, and then the directory.
+fn wanted_voters(running: Option<&[Member]>, source: &Source<'_>, stored: Option<usize>, configured: usize) -> usize {
+    let Some(members) = running else { return stored.unwrap_or(configured) };
+    let voters = members.iter().filter(|member| !member.is_learner).count();
+    match source {
+        // A member that has just joined may be about to get its vote.
+        Source::Archived { .. } => voters.max(stored.unwrap_or(0)),
+        Source::File { .. } => voters,
     }
 }
 
