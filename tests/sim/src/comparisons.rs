@@ -10,7 +10,7 @@ use disk::MemDisk;
 use integrity::repair::{Situation, can_donate};
 use integrity::{Admission, Senders};
 use node::Event;
-use node::boot::verdict::{self, Keeper};
+use node::verdict::{self, Keeper};
 use proto::etcdserverpb::Member;
 use proto::reports::IntegrityFacts;
 

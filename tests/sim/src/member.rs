@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use datadir::boot::{BootError, BootOptions, BootedMember, ExistingCluster, InitialMember, boot};
 use disk::{Disk, MemDisk};
 use mvcc::watch::{Hub, HubConfig, Router};
-use node::{BootError, BootOptions, BootedMember, Config, ExistingCluster, InitialMember, Now, boot};
+use node::{Config, Now};
 use state::Version;
 
 use crate::archiving::Archiver;

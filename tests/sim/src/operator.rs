@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use datadir::boot::InitialMember;
 use node::loops::ApplierMessage;
-use node::{Event, InitialMember, NodeResponse, Role, member_id};
+use node::{Event, NodeResponse, Role, member_id};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use state::members::{ChangeContext, Member};
 

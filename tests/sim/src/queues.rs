@@ -4,8 +4,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use datadir::boot::BootedMember;
 use node::loops::{ApplierLoop, ApplierMessage, DriverOutput, End, Job, LogLoop, LogMessage, flush_node};
-use node::{ApplierError, ApplierOutput, BootedMember, Event, LogError, Node, Now};
+use node::{ApplierError, ApplierOutput, Event, LogError, Node, Now};
 use proto::raftpb::Entry;
 
 /// Work for the applier.

@@ -1,5 +1,4 @@
-//! A cluster member as a state machine without I/O threads: raft, proposals, read index, lease deadlines, and start
-//! from a data directory.
+//! A cluster member as a state machine without I/O threads: raft, proposals, read index and lease deadlines.
 //!
 //! There are three parts. The caller drives them with the steps of [`loops`]; they block only on the disk that
 //! they were given.
@@ -7,12 +6,11 @@
 //! - [`LogWriter`] owns the log. It writes [`LogBatch`]es and returns [`Persisted`].
 //! - [`Applier`] owns the state. It applies [`ApplyBatch`]es and returns [`AppliedBatch`], replies and watch events.
 //!
-//! [`boot::boot`] creates all three from a data directory. This crate uses no threads, sockets or clocks: the caller
-//! passes in the time as [`Now`], a random seed, and the disk as a trait object.
+//! The crate `datadir` creates all three from a data directory. This crate uses no threads, sockets or clocks: the
+//! caller passes in the time as [`Now`], a random seed, and the disk as a trait object.
 
 mod action;
 pub mod applier;
-pub mod boot;
 #[cfg(test)]
 mod captured_log;
 mod compactor;
@@ -20,7 +18,6 @@ mod config;
 pub mod corruption;
 mod event;
 mod ids;
-pub mod joining;
 mod lessor;
 mod log_reader;
 mod log_writer;
@@ -29,11 +26,11 @@ mod node;
 mod purger;
 pub mod repair;
 pub mod repair_steps;
-mod replacement;
+pub mod replacement;
 mod requests;
-pub mod restore;
 mod settings;
 mod snapshot_receiver;
+pub mod verdict;
 
 pub use action::{Action, ApplyBatch, LeaseTime, LogBatch, NodeResponse, Role, SnapshotRecord};
 pub use applier::{
@@ -41,9 +38,6 @@ pub use applier::{
     SnapshotTo, V2WatchEvent,
 };
 pub use autopilot::links::LinkCheck;
-pub use boot::{
-    BootError, BootNote, BootOptions, BootedMember, ExistingCluster, InitialMember, JoinedCluster, NewCluster, boot,
-};
 pub use config::{AutoCompaction, Config};
 pub use event::{
     AppliedBatch, AppliedConfChange, Event, LeaseChange, Now, Persisted, Proposal, ProposalKind, Ticket, VersionReport,
@@ -51,8 +45,7 @@ pub use event::{
 pub use ids::{RequestIds, cluster_id, member_id};
 pub use log_reader::{LogRead, LogReader};
 pub use log_writer::{LogError, LogWriter};
-pub use node::{Node, Status};
+pub use node::{InitialLog, Node, NodeInit, Status};
 pub use purger::{Purged, Purger};
-pub use replacement::make_room;
 pub use settings::SettingsReader;
-pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver};
+pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver, received_dbs};

@@ -30,7 +30,7 @@ pub struct LogReader {
 }
 
 impl LogReader {
-    pub(crate) fn new(disk: Arc<dyn Disk>, dir: PathBuf) -> LogReader {
+    pub fn new(disk: Arc<dyn Disk>, dir: PathBuf) -> LogReader {
         LogReader { disk, dir, positions: BTreeMap::new() }
     }
 

@@ -45,7 +45,7 @@ pub struct LogWriter {
 }
 
 impl LogWriter {
-    pub(crate) fn new(
+    pub fn new(
         wal: Wal,
         snap_files: SnapFiles,
         mark: CommitMark,

@@ -18,11 +18,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// the log. They are removed when they are installed or obsolete, and their number is limited ([`crate::IncomingDb`]).
 #[derive(Clone)]
 pub struct Purger {
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) dir: MemberDir,
-    pub(crate) wals_max: usize,
-    pub(crate) snapshots_max: usize,
-    pub(crate) segment_bytes: u64,
+    pub disk: Arc<dyn Disk>,
+    pub dir: MemberDir,
+    pub wals_max: usize,
+    pub snapshots_max: usize,
+    pub segment_bytes: u64,
 }
 
 /// The result of [`Purger::purge_segments`].

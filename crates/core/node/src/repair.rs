@@ -15,8 +15,8 @@ use state::{ResponseMode, State, StateOptions, V2Snapshot};
 use wal::aside::Reason;
 use wal::{LogStart, MemberDir, Opened, SnapFiles, Tail, Thinning, Wal, WalError, layout};
 
-use crate::boot::{consistent_index, verdict};
-use crate::replacement;
+use crate::replacement::{self, consistent_index};
+use crate::verdict;
 
 /// One sync of gigabytes would stall every log on the same disk.
 const SYNC_BYTES: u64 = 4 << 20;
@@ -246,7 +246,7 @@ impl StagedDb {
 }
 
 /// Durably makes `start` the newest snapshot of the log, and its index committed. The vote stays unless the term rises.
-pub(crate) fn record_snapshot(files: &SnapFiles, wal: &mut Wal, start: &LogStart) -> Result<(), WalError> {
+pub fn record_snapshot(files: &SnapFiles, wal: &mut Wal, start: &LogStart) -> Result<(), WalError> {
     let (record, HardState { term, vote, commit }) = (&start.record, wal.hard_state());
     files.save(&start.to_file())?;
     wal.save_snapshot(record)?;

@@ -1,7 +1,7 @@
 //! Puts a database from another member in the place of the member's own, and decides whether the old one is kept.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use proto::mvccpb::KeyValue;
 use wal::aside::Reason;
 use wal::{MemberDir, layout};
 
-use crate::boot::{stale, verdict};
+use crate::verdict;
 
 /// Two histories that have parted differ in all later revisions, so the newest ones are enough.
 const COMPARED_REVISIONS: i64 = 1000;
 
 /// Why the old database must be kept when the leader's snapshot in `received` replaces it, if at all. `doubt` is what the
 /// comparisons with other members suggest.
-pub(crate) fn reason_to_keep(
+pub fn reason_to_keep(
     disk: &Arc<dyn Disk>,
     dir: &MemberDir,
     old: &Image,
@@ -87,11 +87,11 @@ pub(crate) fn keep(
 pub(crate) fn replace(disk: &dyn Disk, dir: &MemberDir, new: &Path) -> io::Result<()> {
     disk.rename(new, &dir.db())?;
     disk.sync_dir(&dir.snap())?;
-    stale::remove_durably(disk, dir, layout::VERDICT).map(drop)
+    remove_durably(disk, dir, layout::VERDICT).map(drop)
 }
 
 /// [`keep`] and [`replace`] for the leader's snapshot.
-pub(crate) fn install_received(
+pub fn install_received(
     disk: &dyn Disk,
     dir: &MemberDir,
     received: &Path,
@@ -120,4 +120,24 @@ pub fn make_room(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) {
         }),
         Err(error) => tracing::debug!(%error, "failed to delete a database that was kept as a precaution"),
     }
+}
+
+/// Removes one of the member's files or directories, and syncs its parent. Returns whether it existed.
+pub fn remove_durably(disk: &dyn Disk, dir: &MemberDir, name: layout::Name) -> io::Result<bool> {
+    let path = dir.path(name);
+    match disk.metadata(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        Ok(found) if found.is_dir => disk.remove_dir_all(&path)?,
+        _ => disk.remove_file(&path)?,
+    }
+    disk.sync_dir(&dir.parent(name.parent)).map(|()| true)
+}
+
+/// Reads the index of the last entry that the database at `path` has applied; 0 if it has applied none.
+pub fn consistent_index(disk: &Arc<dyn Disk>, path: &Path) -> mvcc::Result<u64> {
+    let read_only = bolt::Options { read_only: true, ..bolt::Options::default() };
+    let tx = bolt::Db::open(disk.clone(), path, read_only)?.read();
+    let Some(meta) = tx.bucket(Bucket::Meta.name().as_bytes())? else { return Ok(0) };
+    let value = meta.get(MetaKey::ConsistentIndex.bytes())?;
+    Ok(value.and_then(|bytes| Some(u64::from_be_bytes(bytes[..].try_into().ok()?))).unwrap_or(0))
 }

@@ -29,7 +29,7 @@ pub struct SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    pub(crate) fn new(disk: Arc<dyn Disk>, dir: MemberDir) -> SnapshotReceiver {
+    pub fn new(disk: Arc<dyn Disk>, dir: MemberDir) -> SnapshotReceiver {
         SnapshotReceiver { disk, dir, claims: Arc::default() }
     }
 
@@ -55,9 +55,9 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// See [`crate::make_room`].
+    /// See [`crate::replacement::make_room`].
     pub fn make_room(&self, now_unix_secs: u64) {
-        crate::make_room(self.disk.as_ref(), &self.dir, now_unix_secs);
+        crate::replacement::make_room(self.disk.as_ref(), &self.dir, now_unix_secs);
     }
 
     /// Begins to receive the database of the snapshot at `index`. Fails with `ResourceBusy` if too many wait to be
@@ -286,7 +286,7 @@ impl IncomingDb {
 }
 
 /// The received databases in the directory, with the index of their snapshot.
-pub(crate) fn received_dbs(disk: &dyn Disk, dir: &MemberDir) -> io::Result<Vec<(u64, PathBuf)>> {
+pub fn received_dbs(disk: &dyn Disk, dir: &MemberDir) -> io::Result<Vec<(u64, PathBuf)>> {
     let snap = dir.snap();
     let index_of = |name: &String| u64::from_str_radix(name.strip_suffix(".snap.db")?, 16).ok();
     Ok(disk.list(&snap)?.iter().filter_map(|name| Some((index_of(name)?, snap.join(name)))).collect())

@@ -2,9 +2,9 @@
 
 use crate::AutopilotDriver;
 use autopilot::comparison::Standing;
-use node::joining::PeerCall;
-use node::joining::addresses::OtherCluster;
-use node::joining::strangers::Strangers;
+use datadir::joining::PeerCall;
+use datadir::joining::addresses::OtherCluster;
+use datadir::joining::strangers::Strangers;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{MutexGuard, PoisonError};
 use telemetry::logging;

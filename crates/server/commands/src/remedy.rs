@@ -2,9 +2,9 @@
 //!
 //! No arm here may take the rest of an enum, so that a new error can't get the remedy of another one.
 
+use datadir::boot::BootError;
 use discovery::DiscoveryError;
 use member::archiver::DestinationError;
-use node::boot::BootError;
 use serve::{ConfigError, JoinError, ServeError};
 
 pub const FLAGS: &str = "Correct the flag, variable or file that the error names; `etcd --help` describes the flags.";

@@ -1,13 +1,13 @@
-//! Translates the configuration into the options of the crates `node`, `state` and `wal`. It does no I/O, so the
-//! simulation starts its members from the same flags as the server.
+//! Translates the configuration into the options of the crates `datadir`, `node`, `state` and `wal`. It does no I/O, so
+//! the simulation starts its members from the same flags as the server.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use autopilot::stored::LeaderFlags;
+use datadir::boot::BootOptions;
+use datadir::joining::Joiner;
 use disk::Disk;
-use node::BootOptions;
-use node::joining::Joiner;
 use state::Version;
 
 use crate::{Compat, Config, ConfigError};

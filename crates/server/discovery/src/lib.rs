@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 
 use config::{Config, Discovery, InitialCluster, Url, V3Discovery, quote};
-use node::boot::BootError;
+use datadir::boot::BootError;
 use telemetry::logging;
 
 /// The members at the first start.

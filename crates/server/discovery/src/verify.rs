@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node::boot::BootError;
+use datadir::boot::BootError;
 use resolver::StubResolver;
 
 use super::{DiscoveryError, UrlError, urls};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::Config;
+use datadir::boot::LastKnown;
 use disk::{Disk, RealDisk};
 use futures_util::future::join_all;
 use integrity::repair::{DAY, Obstacle, REPAIRS_PER_DAY_MAX};
-use node::boot::LastKnown;
 use node::repair::{StagedDb, reason_to_keep_offline};
 use peer::Dialing;
 use proto::etcdserverpb::Member;

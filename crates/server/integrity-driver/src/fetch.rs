@@ -89,7 +89,7 @@ pub(crate) async fn fetch(
 }
 
 fn begin(dir: &MemberDir, database_bytes: u64) -> Result<Staging, FetchError> {
-    node::make_room(&RealDisk, dir, crate::unix_secs());
+    node::replacement::make_room(&RealDisk, dir, crate::unix_secs());
     let staging = Staging::begin(Arc::new(RealDisk), dir)?;
     let free = RealDisk.free_bytes(&dir.snap()).unwrap_or(u64::MAX);
     let needed = database_bytes.saturating_add(FREE_BYTES_MIN);

@@ -28,7 +28,7 @@ use config::Config;
 use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
-use node::boot::verdict;
+use node::verdict;
 use proto::reports::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::{MemberDir, WalError};

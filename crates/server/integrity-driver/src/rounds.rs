@@ -8,7 +8,7 @@ use disk::RealDisk;
 use integrity::Senders;
 use integrity::repair::Obstacle;
 use node::Event;
-use node::boot::verdict::Keeper;
+use node::verdict::Keeper;
 use proto::quoratepb::CompactionHash;
 use proto::reports::IntegrityFacts;
 use telemetry::logging::{self, Value};

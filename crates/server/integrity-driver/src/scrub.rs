@@ -262,7 +262,7 @@ impl Scrub<'_> {
         let IntegrityDriver { dir, facts, .. } = self.driver;
         let kept = dir.kept(&RealDisk);
         if kept.iter().any(|kept| kept.reason.is_precaution()) {
-            node::make_room(&RealDisk, dir, crate::unix_secs());
+            node::replacement::make_room(&RealDisk, dir, crate::unix_secs());
         }
         let paths = |is_wanted: fn(&&Kept) -> bool| {
             kept.iter().filter(is_wanted).map(|it| it.path.display().to_string()).collect()

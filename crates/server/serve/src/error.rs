@@ -2,10 +2,10 @@
 
 use activity::audit_log::AuditError;
 use config::go_io_text;
+use datadir::boot::BootError;
+use datadir::joining::removal::{DISPUTED, UNCONFIRMED};
 use discovery::{DiscoveryError, LookupError};
 use member::startup::StartError;
-use node::boot::BootError;
-use node::joining::removal::{DISPUTED, UNCONFIRMED};
 use sockets::SecurityError;
 use sockets::listen::{FileLimitError, ListenError};
 use std::io;
@@ -88,7 +88,7 @@ pub enum ConfigError {
 /// Why `--join` gives up.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// `node::joining` has decided so.
+    /// `datadir::joining` has decided so.
     #[error("{0}")]
     Refused(String),
     #[error("only root may change the members: {0}")]

@@ -1,4 +1,4 @@
-//! The commands of `etcdutl`, which work on files with the tools of `node`. Error messages and exit codes equal etcd's.
+//! The commands of `etcdutl`, which work on files with the tools of `datadir`. Error messages and exit codes equal etcd's.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; `cli::errln` does not")]
 

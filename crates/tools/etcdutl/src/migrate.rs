@@ -5,8 +5,8 @@ use std::path::Path;
 use cli::exit::Exit;
 use cli::{Command, Invocation, parse_int};
 use ctl_common::{log, offline};
+use datadir::restore::{self, MigrateResult, Obstacle};
 use gotext::quote;
-use node::restore::{self, MigrateResult, Obstacle};
 use state::Version;
 
 const CALLER: &str = "etcdutl/migrate.rs";

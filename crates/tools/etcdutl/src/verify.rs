@@ -8,7 +8,7 @@ use cli::{Command, Invocation, print};
 use ctl_common::archive::scratch::{self, SCRATCH_DIR};
 use ctl_common::offline;
 use ctl_common::print::{Format, WRITE_OUT};
-use node::restore::{self, Finding, Progress, Severity, VerifyOptions};
+use datadir::restore::{self, Finding, Progress, Severity, VerifyOptions};
 use serde_json::{Value, json};
 
 cli::flags! {

@@ -6,8 +6,9 @@ mod log;
 
 use std::time::Duration;
 
+use datadir::boot::{BootError, ExistingCluster, InitialMember};
+use node::Event;
 use node::loops::{ApplierMessage, DriverOutput, End, LogMessage, OldLogMessage};
-use node::{BootError, Event, ExistingCluster, InitialMember};
 use proto::peer::Program;
 use proto::raftpb::{Message, MessageType};
 use state::Version;

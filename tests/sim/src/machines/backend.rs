@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use autopilot::stored;
+use datadir::boot::{BootedMember, InitialMember};
+use datadir::restore::{self, RestoreOptions};
 use disk::{Disk, Open};
-use node::restore::{self, RestoreOptions};
-use node::{BootedMember, Event, InitialMember};
+use node::Event;
 use operator::{
     Backend, ClientEvent, Command, DiskChange, Machine, Machines, MemberState, Network, Observation, Outcome, Setup,
     Signal, Source,

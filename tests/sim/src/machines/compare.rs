@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use datadir::boot::BootedMember;
 use mvcc::HashRule;
-use node::BootedMember;
 use operator::Machine;
 use proto::raftpb::Entry;
 

@@ -1,4 +1,4 @@
-//! The requests behind the steps of `node::joining`, as in the server's folder `join`. Each address answers at a moment
+//! The requests behind the steps of `datadir::joining`, as in the server's folder `join`. Each address answers at a moment
 //! of its own.
 
 use std::collections::BTreeSet;
@@ -7,9 +7,10 @@ use std::time::Duration;
 use autopilot::Vacancy;
 use autopilot::stored::{self, SettingKeys};
 use config::{Config, member_options};
-use node::joining::addresses::{self, AddressCheck, Identity, Reply};
-use node::joining::{Answer, CALL_WINDOW, ClusterView, FirstStart, Joiner, NO_MAJORITY, Record, Step, Survey};
-use node::{Event, ExistingCluster, Status};
+use datadir::boot::ExistingCluster;
+use datadir::joining::addresses::{self, AddressCheck, Identity, Reply};
+use datadir::joining::{Answer, CALL_WINDOW, ClusterView, FirstStart, Joiner, NO_MAJORITY, Record, Step, Survey};
+use node::{Event, Status};
 use operator::Machine;
 use proto::etcdserverpb::Member;
 

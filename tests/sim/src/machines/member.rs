@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use config::Config;
+use datadir::boot::BootedMember;
 use node::loops::{ApplierMessage, DriverOutput, End, OldLogMessage};
-use node::{ApplierError, ApplierOutput, ApplyBatch, BootedMember, Event, LogRead, Now, SnapshotTo};
+use node::{ApplierError, ApplierOutput, ApplyBatch, Event, LogRead, Now, SnapshotTo};
 use operator::Observation;
 use proto::raftpb::Message;
 

@@ -2,7 +2,7 @@
 //!
 //! The rest of this crate has one cluster, with one disk for each member. Here a machine has an address and a directory,
 //! and any number of clusters may come of that. A process parses a real command line, and runs the real `node`, with the
-//! real decisions of `node::joining` and `autopilot`. `server`, `join`, `autopilot_driver` and `transport` stand for the server's
+//! real decisions of `datadir::joining` and `autopilot`. `server`, `join`, `autopilot_driver` and `transport` stand for the server's
 //! code that waits for sockets, so a change of the requests there needs the same change here.
 
 mod autopilot_driver;

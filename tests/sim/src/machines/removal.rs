@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use autopilot::stored;
-use node::BootedMember;
-use node::joining::Record;
-use node::joining::removal::{DISPUTED, UNCONFIRMED, Verdict, judge};
+use datadir::boot::BootedMember;
+use datadir::joining::Record;
+use datadir::joining::removal::{DISPUTED, UNCONFIRMED, Verdict, judge};
 use operator::Observation;
 use state::members::Membership;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use node::{BootedMember, Event, NodeResponse, Proposal, ProposalKind, Status};
+use datadir::boot::BootedMember;
+use node::{Event, NodeResponse, Proposal, ProposalKind, Status};
 use operator::Machine;
 use prost::Message;
 use proto::etcdserverpb::{InternalRaftRequest, Member, RangeRequest, RangeResponse, RequestHeader};

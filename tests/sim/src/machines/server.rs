@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use config::{Config, member_options};
-use node::joining::{FirstStart, Record};
-use node::{BootError, BootOptions, BootedMember};
+use datadir::boot::{BootError, BootOptions, BootedMember};
+use datadir::joining::{FirstStart, Record};
 use operator::Machine;
 
 use super::member::Member;
@@ -92,7 +92,7 @@ impl Tasks {
             options.initial_cluster_token = start.token;
             options.join = start.existing;
         }
-        node::boot(options, world.processes[&pid.machine].clock.read(world.schedule.now()))
+        datadir::boot::boot(options, world.processes[&pid.machine].clock.read(world.schedule.now()))
     }
 
     async fn keep_dialing(&self, pid: Pid, _: &Config) -> Response<()> {

@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use node::joining::PeerCall;
-use node::{BootedMember, Event, VersionReport};
+use datadir::boot::BootedMember;
+use datadir::joining::PeerCall;
+use node::{Event, VersionReport};
 use proto::raftpb::{Message, MessageType};
 
 use super::member::{Member, MemberWork};

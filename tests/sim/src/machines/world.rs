@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use config::Config;
+use datadir::joining::{Offer, PeerCall, Record};
 use disk::{Disk, MemDisk};
-use node::joining::{Offer, PeerCall, Record};
 use node::{Event, LearnerQuestion, Now};
 use operator::{ClientEvent, Machine, Network, Observation};
 

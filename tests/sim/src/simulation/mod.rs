@@ -5,7 +5,8 @@ mod final_checks;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node::{InitialMember, member_id};
+use datadir::boot::InitialMember;
+use node::member_id;
 use proto::raftpb::Message;
 
 use crate::archiving::Archiving;

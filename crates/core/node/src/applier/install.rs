@@ -95,7 +95,7 @@ impl Applier {
 }
 
 /// All leases, as changes for a node that knows none.
-pub(crate) fn lease_changes(view: &state::StateView) -> Vec<LeaseChange> {
+pub(super) fn lease_changes(view: &state::StateView) -> Vec<LeaseChange> {
     let granted = |lease: &state::lease::Lease| LeaseChange::Granted { id: lease.id, ttl_secs: lease.ttl_secs };
     let checkpointed = |lease: &state::lease::Lease| {
         (lease.remaining_secs > 0)

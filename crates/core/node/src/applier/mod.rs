@@ -34,7 +34,7 @@ use self::commit::CommitScheduler;
 pub use self::commit::{BatchIntervals, CommitJob, CommitResult};
 use self::effects::DelayedReplies;
 use self::entry_summary::summarize;
-pub(crate) use self::install::lease_changes;
+use self::install::lease_changes;
 pub use self::learner_question::LearnerQuestion;
 pub use self::observer::Observer;
 use self::sweep::Sweeps;
@@ -100,7 +100,7 @@ pub enum SnapshotTo {
 }
 
 /// Configuration of the applier.
-pub(crate) struct ApplierOptions {
+pub struct ApplierOptions {
     /// What the member reports as its version.
     pub release: Version,
     /// Only for a [`LearnerQuestion`] that nobody else can answer.
@@ -115,7 +115,7 @@ pub(crate) struct ApplierOptions {
     pub batch_limit: usize,
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
-    /// See [`crate::BootOptions::has_corruption_check`].
+    /// Whether this member, as the leader, compares the members' hashes at intervals. Compactions then compute etcd's hash.
     pub has_corruption_check: bool,
     pub snapshot_count: u64,
     /// Bytes of applied entries after which a snapshot file is due, whatever their number.
@@ -159,13 +159,7 @@ pub struct Applier {
 }
 
 impl Applier {
-    pub(crate) fn new(
-        state: State,
-        options: ApplierOptions,
-        snapshot_index: u64,
-        durable_commit: u64,
-        now: Now,
-    ) -> Self {
+    pub fn new(state: State, options: ApplierOptions, snapshot_index: u64, durable_commit: u64, now: Now) -> Self {
         // The start may have replayed entries without their data, and these may require any release.
         let log_needs = if state.applied().index > snapshot_index { options.release } else { Version::V3_0 };
         Self {
@@ -404,8 +398,17 @@ impl Applier {
     }
 }
 
+/// Describes a newly opened state as the applier would report it, for a log that begins after `index` and `term`.
+pub fn initial_report(state: &State, index: u64, term: u64) -> AppliedBatch {
+    let mut applied = AppliedBatch { index, term, ..AppliedBatch::default() };
+    let view = state.reader().view();
+    fill_applied(&mut applied, state, &view, true);
+    applied.leases = lease_changes(&view);
+    applied
+}
+
 /// Fills in the parts of the state that the node needs.
-pub(crate) fn fill_applied(applied: &mut AppliedBatch, state: &State, view: &state::StateView, with_members: bool) {
+fn fill_applied(applied: &mut AppliedBatch, state: &State, view: &state::StateView, with_members: bool) {
     let versions = view.versions();
     applied.cluster_version = versions.cluster;
     applied.downgrade_enabled = versions.downgrade.enabled();

@@ -53,7 +53,7 @@ use crate::ids::RequestIds;
 use crate::lessor::Lessor;
 use crate::snapshot_receiver::ReceivedDbs;
 
-pub(crate) use self::raft_core::InitialLog;
+pub use self::raft_core::InitialLog;
 
 /// A member of a cluster. Its driver runs this loop:
 ///
@@ -194,8 +194,8 @@ pub struct Status {
     pub are_peers_current: bool,
 }
 
-/// The initial state of a node, created by [`crate::boot`].
-pub(crate) struct NodeInit {
+/// The initial state of a node, as read from the data directory.
+pub struct NodeInit {
     pub id: u64,
     pub config: Config,
     pub ids: Arc<RequestIds>,
@@ -211,7 +211,7 @@ pub(crate) struct NodeInit {
 }
 
 impl Node {
-    pub(crate) fn new(start: NodeInit, now: Now) -> Result<Self, String> {
+    pub fn new(start: NodeInit, now: Now) -> Result<Self, String> {
         let NodeInit { id, config, ids, claims, log, hard_state, applied, snapshot_index, seed } = start;
         let timeout = config.request_timeout();
         let core = RaftCore::new(id, &config, log, hard_state, applied.index, seed)?;

@@ -11,7 +11,7 @@ use crate::config::Config;
 
 /// The log at the start: index and term of a snapshot, the configuration there, and the entries after it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct InitialLog {
+pub struct InitialLog {
     pub index: u64,
     pub term: u64,
     pub conf_state: ConfState,

@@ -3,8 +3,8 @@
 
 use crate::startup::StartError;
 use ::peer::{Dialing, PeerClient, RequestError};
+use datadir::boot::{BootError, BootOptions, ExistingCluster, JoinedCluster};
 use discovery::{StubResolver, resolve_urls};
-use node::boot::{BootError, BootOptions, ExistingCluster, JoinedCluster};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use telemetry::logging;
@@ -141,9 +141,10 @@ pub fn from_proto(member: &proto::etcdserverpb::Member) -> state::members::Membe
 #[cfg(test)]
 mod tests {
     use super::*;
+    use datadir::boot::InitialMember;
     use discovery::ResolvConf;
     use disk::MemDisk;
-    use node::{Config, InitialMember};
+    use node::Config;
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
     use std::sync::Arc;

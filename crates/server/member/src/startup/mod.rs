@@ -9,8 +9,8 @@ pub mod open;
 pub mod options;
 mod warm_cache;
 
+use datadir::boot::BootError;
 use discovery::{DiscoveryError, LookupError};
-use node::boot::BootError;
 
 /// Why a member can't start.
 #[derive(Debug, thiserror::Error)]

@@ -5,8 +5,8 @@ use super::options;
 use crate::startup::StartError;
 use ::peer::Dialing;
 use config::Config;
-use node::boot::{BootError, BootNote, BootOptions, BootedMember};
-use node::joining::FirstStart;
+use datadir::boot::{BootError, BootNote, BootOptions, BootedMember};
+use datadir::joining::FirstStart;
 use runtime::clock::Clock;
 use state::quota::Quota;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub fn open(
     let began = Instant::now();
     let mut is_logged = false;
     let booted = loop {
-        match node::boot::boot(options.clone(), clock.now()) {
+        match datadir::boot::boot(options.clone(), clock.now()) {
             Ok(booted) => break booted,
             Err(BootError::Locked { path }) => {
                 if !is_logged && began.elapsed() >= LOCK_WARNING_DELAY {

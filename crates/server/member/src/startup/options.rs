@@ -4,15 +4,15 @@ use super::{StartError, joining};
 use ::peer::Dialing;
 pub use config::member_options::{CATCH_UP_ENTRIES, SNAPSHOT_COUNT, node_config, version};
 use config::{Config, Discovery, InitialCluster};
+use datadir::boot::{BootError, BootOptions, InitialMember};
+use datadir::joining::FirstStart;
 use discovery::{Bootstrap, StubResolver};
 use disk::Disk;
-use node::boot::{BootError, BootOptions, InitialMember};
-use node::joining::FirstStart;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 use telemetry::logging;
 
-/// The options of `node::boot`. Before a first start, this asks the other members about the cluster.
+/// The options of `datadir::boot`. Before a first start, this asks the other members about the cluster.
 pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> Result<BootOptions, StartError> {
     if has_log(config) {
         // The log holds the members.
@@ -24,7 +24,7 @@ pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> 
         return options_in(config, disk, known);
     }
     // Checked before others are asked: they would only report that they know this member.
-    match node::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref()) {
+    match datadir::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref()) {
         // `open` waits until the lock is free.
         Ok(()) | Err(BootError::Locked { .. }) => {}
         Err(refusal) => return Err(refusal.into()),
@@ -36,7 +36,7 @@ pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> 
     runtime.block_on(joining::consult_members(options, config.join_existing, dialing.clone(), &resolver))
 }
 
-/// The options of `node::boot` after `--join` has settled the first start.
+/// The options of `datadir::boot` after `--join` has settled the first start.
 pub fn joined(config: &Config, disk: Arc<dyn Disk>, start: FirstStart) -> Result<BootOptions, StartError> {
     let options = options_in(config, disk, Bootstrap { cluster: InitialCluster::new(), token: start.token })?;
     Ok(BootOptions { initial_cluster: start.members, join: start.existing, ..options })

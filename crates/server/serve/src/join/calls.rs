@@ -3,9 +3,9 @@
 use super::waiting::text_response;
 use crate::clients::http1::{self, Http1Service};
 use crate::{ConfigError, OpenListener, ServeError};
+use datadir::joining::{CALL_WINDOW, PeerCall};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
-use node::joining::{CALL_WINDOW, PeerCall};
 use peer::StreamRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

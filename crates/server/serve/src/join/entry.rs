@@ -6,11 +6,11 @@ use super::waiting::{self, Waiting};
 use super::{Join, WaitLog, password, pause_after, record};
 use crate::{JoinError, OpenListener, ServeError};
 use client::{Code, methods};
+use datadir::boot::ExistingCluster;
+use datadir::joining::{Answer, FirstStart, Founding, Offer, Record, Step};
 use futures_util::future::join_all;
 use member::archiver::Destination;
 use member::startup::{joining, options};
-use node::boot::ExistingCluster;
-use node::joining::{Answer, FirstStart, Founding, Offer, Record, Step};
 use peer::{Dialing, PeerClient};
 use proto::etcdserverpb::{AuthStatusRequest, Member, MemberAddRequest, MemberRemoveRequest};
 use runtime::service_manager;
@@ -72,7 +72,7 @@ impl Join {
     ) -> Result<FirstStart, ServeError> {
         let config = &self.config;
         let disk: Arc<dyn disk::Disk> = Arc::new(disk::RealDisk);
-        node::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref())?;
+        datadir::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref())?;
         let mut record = record::read(config)?.unwrap_or_default();
         if record.nonce.is_empty() {
             record.nonce = format!("{:032x}", u128::from_be_bytes(auth::random::Random::new()?.bytes()));

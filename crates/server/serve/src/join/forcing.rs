@@ -6,15 +6,15 @@
 use super::calls::PeerCalls;
 use crate::{OpenListener, ServeError};
 use config::Config;
+use datadir::joining::CALL_WINDOW;
 use futures_util::future::join_all;
 use member::startup::options;
-use node::joining::CALL_WINDOW;
 use peer::{Dialing, PeerClient};
 
 /// A cluster without settings, such as a size, uses no automation. There the flag works exactly as in etcd.
 pub(crate) fn needs_check(config: &Config) -> bool {
     // Settings beside a restored database are those of another cluster.
-    let is_replaced = || node::boot::stale::origin(&disk::RealDisk, &options::member_dir(config)).is_foreign();
+    let is_replaced = || datadir::boot::stale::origin(&disk::RealDisk, &options::member_dir(config)).is_foreign();
     config.force_new_cluster
         && autopilot_driver::has_settings(&config.data_dir)
         && options::has_log(config)

@@ -1,4 +1,4 @@
-//! `--join`: the requests and files behind the steps of `node::joining`.
+//! `--join`: the requests and files behind the steps of `datadir::joining`.
 //!
 //! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses,
 //! `waiting` answers such questions, and `calls` notes who calls the peer URLs meanwhile. `other_clusters` keeps asking
@@ -20,9 +20,9 @@ pub(crate) mod waiting;
 
 use crate::{ConfigError, JoinError, ServeError};
 use config::Config;
+use datadir::boot::{BootError, BootedMember};
+use datadir::joining::Joiner;
 use futures_util::future::join_all;
-use node::boot::{BootError, BootedMember};
-use node::joining::Joiner;
 use peer::{Dialing, PeerClient, ReportRequest};
 use proto::etcdserverpb::Member;
 use std::path::Path;

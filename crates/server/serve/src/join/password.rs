@@ -5,7 +5,7 @@
 use super::read_password;
 use crate::ConfigError;
 use config::Config;
-use node::boot::BootedMember;
+use datadir::boot::BootedMember;
 use state::auth::password::BYTES_MAX;
 
 /// For a member whose cluster is not known to have authentication on.

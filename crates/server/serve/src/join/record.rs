@@ -2,11 +2,11 @@
 
 use crate::ServeError;
 use config::Config;
+use datadir::boot::BootError;
+use datadir::joining::Record;
 use disk::RealDisk;
 use member::context::MemberContext;
 use member::startup::options::{has_log, member_dir};
-use node::boot::BootError;
-use node::joining::Record;
 use proto::etcdserverpb::Metadata;
 use runtime::files::{self, sync_parent};
 use rustix::fs::{FallocateFlags, fallocate};

@@ -1,9 +1,9 @@
-//! Has a removal confirmed before the member gives up its data (`node::joining::removal`).
+//! Has a removal confirmed before the member gives up its data (`datadir::joining::removal`).
 
 use super::{Join, PAUSE, record};
 use crate::{Ended, JoinError, ServeError};
+use datadir::joining::removal::{Verdict, judge};
 use member::context::MemberContext;
-use node::joining::removal::{Verdict, judge};
 use runtime::exit::Signals;
 use state::members::Membership;
 use std::time::{Duration, Instant};

@@ -2,9 +2,9 @@
 
 use crate::clients::http1::{self, Http1Service};
 use crate::{ConfigError, OpenListener, ServeError};
+use datadir::joining::Offer;
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
-use node::joining::Offer;
 use serde_json::json;
 use std::net::IpAddr;
 use std::sync::Arc;

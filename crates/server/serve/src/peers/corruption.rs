@@ -2,12 +2,12 @@
 
 use crate::ServeError;
 use ::peer::{CallError, Dialing, HashKvError, PeerClient};
+use datadir::boot::BootedMember;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::leader_jobs::LeaderJob;
 use mvcc::HashKv;
 use node::Event;
-use node::boot::BootedMember;
 use node::corruption::{self, CompactionChecks, HashResponse, PeerHash};
 use state::StateView;
 use state::members::Membership;

@@ -7,12 +7,12 @@ mod host;
 
 use crate::clients::listen::Dispatcher;
 use ::peer::{Config, Dialing, Identity, Limits, Transport, TransportTask};
+use datadir::boot::BootedMember;
 use host::Host;
 pub use host::Running;
 use member::inbox::Inbox;
 use member::monitor::v2_stats::V2Stats;
 use member::replies::{ReplyBatch, deliver_batches};
-use node::boot::BootedMember;
 use proto::raftpb::Message;
 use runtime::{failed, fatal};
 use sockets::listen::Listening;

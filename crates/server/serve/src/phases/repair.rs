@@ -7,8 +7,8 @@ use crate::error::RepairError;
 use crate::join::calls::PeerCalls;
 use crate::join::{record, waiting};
 use config::Config;
+use datadir::boot::BootError;
 use integrity_driver::before_start;
-use node::boot::BootError;
 use std::sync::Arc;
 use telemetry::logging;
 

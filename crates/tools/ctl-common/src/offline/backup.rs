@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag};
-use node::restore::{self, BackupOptions, MemberDir, OmittedEntries};
+use datadir::restore::{self, BackupOptions, MemberDir, OmittedEntries};
 
 use crate::offline::{disk, is_locked, retry_while_locked, tool_error};
 

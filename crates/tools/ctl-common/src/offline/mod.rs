@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
 use cli::{Invocation, TypedFlag, Values};
+use datadir::boot::InitialMember;
+use datadir::restore::{self, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
 use disk::{Disk, RealDisk};
 use gotext::human_bytes;
-use node::InitialMember;
-use node::restore::{self, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
 
 use crate::dns::have_same_addresses;
 use crate::log;

@@ -12,7 +12,7 @@ use ctl_common::archive::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
 use ctl_common::offline::{
     self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
-use node::restore::{self, RestoreOptions, ToolError};
+use datadir::restore::{self, RestoreOptions, ToolError};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use state::Version;

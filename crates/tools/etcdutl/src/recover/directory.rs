@@ -7,8 +7,8 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
+use datadir::boot::foreign::CertainMembers;
 use mvcc::{EntryId, RangeQuery, SnapshotSource};
-use node::boot::foreign::CertainMembers;
 use proto::etcdserverpb::{AlarmType, Metadata};
 use proto::walpb;
 use sha2::{Digest, Sha256};
@@ -170,7 +170,7 @@ impl Directory {
 
     /// Whether a later leader has replaced uncommitted entries of this log by those that the state has.
     pub fn has_replaced_tail(&self, state: &State) -> bool {
-        node::boot::has_replaced_tail(&self.log, state)
+        datadir::boot::has_replaced_tail(&self.log, state)
     }
 
     /// Whether the member has last run on these very log files. Otherwise they may be an older copy.

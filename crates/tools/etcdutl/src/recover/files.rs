@@ -43,7 +43,7 @@ impl Files {
         // If `snap` is a link into another data directory, that one has the files which describe the database.
         let describing = homes.into_iter().find(|home| home.checksums().exists()).unwrap_or_else(|| dir.clone());
         let beside = |name: layout::Name| resolved.with_file_name(name.text);
-        let has_verdict = |dir: &MemberDir| node::boot::verdict::read(&RealDisk, dir).may_differ();
+        let has_verdict = |dir: &MemberDir| node::verdict::read(&RealDisk, dir).may_differ();
         let (checksums, key_index, is_refuted) = match &kept {
             Some((_, reason)) => (
                 beside(layout::CHECKSUMS),

@@ -24,7 +24,7 @@ use ctl_common::archive::{KEY_COMMAND, KEY_FILE};
 use ctl_common::offline::{
     self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
-use node::restore::{self, RestoreOptions};
+use datadir::restore::{self, RestoreOptions};
 
 use crate::archive::raise::{BUMP_REVISION, Raise};
 use crate::archive::restore::OLD_ID;

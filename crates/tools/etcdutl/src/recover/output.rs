@@ -8,7 +8,7 @@ use std::path::Path;
 use archive::Target;
 use cli::exit::Exit;
 use ctl_common::archive::progress::Copying;
-use node::restore::{self, RestoreOptions};
+use datadir::restore::{self, RestoreOptions};
 use sha2::{Digest, Sha256};
 
 use super::Failure;

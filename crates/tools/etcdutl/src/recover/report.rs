@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ctl_common::archive::counted;
 use ctl_common::print::draw_table;
-use node::restore::RestoreOptions;
+use datadir::restore::RestoreOptions;
 use serde_json::{Value, json};
 
 use super::choice::{Kind, Risk, Summary, risk};

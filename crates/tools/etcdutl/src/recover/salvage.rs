@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use datadir::boot::foreign::CertainMembers;
 use disk::Disk;
 use mvcc::{Bucket, DamagedFile, EntryId, LOST_VALUE, LoggedPut, Salvaged, Store};
-use node::boot::foreign::CertainMembers;
 use prost::Message;
 use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::request_op::Request;

@@ -102,7 +102,7 @@ impl<'a> Source<'a> {
     }
 
     pub fn from_file(path: &Path) -> Result<Source<'a>, Exit> {
-        node::restore::status(offline::disk(), path).map_err(offline::tool_error)?;
+        datadir::restore::status(offline::disk(), path).map_err(offline::tool_error)?;
         let read = || -> io::Result<(Snapshot, Vec<u8>)> {
             let file = offline::disk().open(path, Open::Read)?;
             let (database_bytes, mut stored) =

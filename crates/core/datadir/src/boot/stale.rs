@@ -1,0 +1,86 @@
+//! Removes Quorate's own files once the files of etcd that they describe have been replaced.
+//!
+//! The checksums, the key index, the commit mark and the times for the archive are checked whenever they are read. The files
+//! here can only be checked before the member writes to its database and its log again.
+
+use bolt::Origin;
+use disk::Disk;
+use node::replacement::remove_durably;
+use proto::etcdserverpb::Metadata;
+use wal::aside::{Reason, move_file};
+use wal::layout::{self, Name, Owner, Parent};
+use wal::{LogSpan, MemberDir};
+
+use super::{BootError, BootNote};
+
+/// Whether the database is the one that the member's checksums describe.
+pub fn origin(disk: &dyn Disk, dir: &MemberDir) -> Origin {
+    Origin::of(disk, &dir.db(), &dir.checksums())
+}
+
+/// For a member that begins a new log.
+pub(super) fn forget_member(disk: &dyn Disk, dir: &MemberDir, notes: &mut Vec<BootNote>) -> Result<(), BootError> {
+    let own = layout::NAMES.iter().filter(|name| (name.parent, name.owner) == (Parent::Member, Owner::Quorate));
+    forget(disk, dir, own.copied(), notes)
+}
+
+/// For a database that is foreign to the checksums. It gets new ones, so the next start could no longer tell.
+pub(super) fn forget_database(disk: &dyn Disk, dir: &MemberDir, notes: &mut Vec<BootNote>) -> Result<(), BootError> {
+    forget(disk, dir, [layout::VERDICT, layout::SETTINGS], notes)
+}
+
+/// Removes the marks that are about another log than the one with these IDs and this end.
+pub(super) fn forget_other_logs(
+    disk: &dyn Disk,
+    dir: &MemberDir,
+    (identity, last_index): (Metadata, u64),
+    notes: &mut Vec<BootNote>,
+) -> Result<(), BootError> {
+    let is_stale = |name: &Name| LogSpan::is_stale(disk, &dir.path(*name), identity, last_index);
+    forget(disk, dir, [layout::LOST_ENTRIES, layout::DISPUTED_REMOVAL].into_iter().filter(is_stale), notes)
+}
+
+fn forget(
+    disk: &dyn Disk,
+    dir: &MemberDir,
+    names: impl IntoIterator<Item = Name>,
+    notes: &mut Vec<BootNote>,
+) -> Result<(), BootError> {
+    for name in names {
+        let path = dir.path(name);
+        match remove_durably(disk, dir, name) {
+            Ok(was_there) => notes.extend(was_there.then_some(BootNote::Stale { path })),
+            Err(source) => return Err(BootError::Io { what: "cannot remove", path, source }),
+        }
+    }
+    Ok(())
+}
+
+/// Removes the files that an interrupted repair or defragmentation has made for a database that is gone.
+pub(super) fn forget_twins(disk: &dyn Disk, dir: &MemberDir) {
+    for name in [layout::CHECKSUMS, layout::KEY_INDEX] {
+        for extension in ["new", "new.tmp"] {
+            let twin = dir.path(name).with_added_extension(extension);
+            // One that stays only takes space.
+            let _stays = disk.exists(&twin).and_then(|exists| if exists { disk.remove_file(&twin) } else { Ok(()) });
+        }
+    }
+}
+
+/// Quorate 0.2.0 has installed a fetched database at its next start. Nothing says which log that database was meant for, so
+/// it is only kept as a precaution. A member that is still damaged fetches another one.
+pub(super) fn set_old_repair_aside(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) -> Result<(), BootError> {
+    let staged = dir.path(layout::OLD_REPAIR);
+    let keep = || {
+        let target = dir.begin_aside(disk, Reason::Overwritten, now_unix_secs)?;
+        [layout::DB, layout::CHECKSUMS]
+            .iter()
+            .try_for_each(|it| move_file(disk, &staged.join(it.text), &target.join(it.text)))
+    };
+    let is_complete = disk.list(&staged).is_ok_and(|names| names.iter().any(|name| layout::SNAPSHOT.matches(name)));
+    if is_complete && let Err(error) = keep() {
+        tracing::warn!(%error, "failed to keep the database that an earlier release has fetched");
+    }
+    let removed = remove_durably(disk, dir, layout::OLD_REPAIR);
+    removed.map(drop).map_err(|source| BootError::Io { what: "cannot remove", path: staged, source })
+}

@@ -1,0 +1,263 @@
+//! `snapshot restore`: creates the data directory of one member of a new cluster from a snapshot file.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use disk::{Disk, Open};
+use mvcc::{Bucket, EntryId, MetaKey, Options};
+use node::cluster_id;
+use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
+use proto::walpb;
+use sha2::{Digest, Sha256};
+use state::members::{Member, id_text};
+use state::{State, StateOptions, V2Snapshot};
+use wal::layout::{self, Owner, Parent};
+use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
+
+use super::companions::{checksums_of, difference_of};
+use super::open::{open_db, open_store};
+use super::unfinished::{self, Unfinished};
+use super::{ToolError, io_error, lag_of, live};
+use crate::boot::{InitialMember, bootstrap_entries, find_own_member, initial_members};
+
+const CHECKSUM_BYTES: u64 = 32;
+const COPY_BYTES: usize = 1 << 20;
+/// The initial term of a restored member.
+const TERM: u64 = 1;
+
+/// What to restore, and the identity of the member.
+#[derive(Clone)]
+pub struct RestoreOptions {
+    pub disk: Arc<dyn Disk>,
+    pub snapshot: PathBuf,
+    pub data_dir: PathBuf,
+    pub wal_dir: Option<PathBuf>,
+    pub name: String,
+    pub initial_cluster: Vec<InitialMember>,
+    pub initial_cluster_token: String,
+    pub peer_urls: Vec<String>,
+    pub skip_hash_check: bool,
+    /// Raises the revision by this number; 0 = unchanged.
+    pub bump_revision: i64,
+    /// Whether to mark everything before the raised revision as compacted, so that watchers have to start again.
+    pub mark_compacted: bool,
+}
+
+/// The initial state of a restored directory.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    pub cluster_id: u64,
+    pub members: Vec<Member>,
+    /// The new revision, if it was raised.
+    pub bumped_to: Option<i64>,
+    /// Whether the old cluster had several members, and the new one has the id of one of them again.
+    pub repeats_ids: bool,
+    /// What the operator must know about the source.
+    pub warnings: Vec<String>,
+}
+
+/// Creates the directory, or none.
+pub fn restore(options: &RestoreOptions) -> Result<Restored, ToolError> {
+    check(options)?;
+    let (disk, source) = (&options.disk, &options.snapshot);
+    let mut warnings = Vec::from_iter(difference_of(disk.as_ref(), source));
+    if live::is_in_use(disk.as_ref(), source) {
+        let text =
+            "a member runs on this file, which may lack its latest writes; `etcdctl snapshot save` gets them all";
+        warnings.push(text.to_owned());
+    } else {
+        warnings.extend(lag_of(disk, source));
+    }
+    // The database of a member has no hash at its end, but its pages have checksums.
+    let restored = match checksums_of(disk, source).filter(|_| options.skip_hash_check) {
+        Some(checksums) => restore_with(options, |db| {
+            let corrected = copy_by_checksums(options, &checksums, db)?;
+            warnings.extend(corrected.map(|damage| format!("{damage}; the restored database has the right content")));
+            Ok::<(), ToolError>(())
+        })?,
+        None => {
+            check_header(disk, source)?;
+            restore_with(options, |db| copy_checked(disk.as_ref(), source, db, options.skip_hash_check))?
+        }
+    };
+    Ok(Restored { warnings, ..restored })
+}
+
+/// Like [`restore`], but `write_db` creates the database at the given path, after the options have been checked.
+pub fn restore_with<E: From<ToolError>>(
+    options: &RestoreOptions,
+    write_db: impl FnOnce(&Path) -> Result<(), E>,
+) -> Result<Restored, E> {
+    let (dir, initial_members, own) = check(options)?;
+    Unfinished::create(options.disk.as_ref(), &dir, || {
+        write_db(&dir.db())?;
+        Ok(complete(options, &dir, initial_members, own)?)
+    })
+}
+
+/// Fails like [`restore`] for wrong options, and changes nothing. Returns the id of the new cluster.
+pub fn check_restore(options: &RestoreOptions) -> Result<u64, ToolError> {
+    Ok(cluster_id(&check(options)?.1.iter().map(|member| member.id).collect::<Vec<_>>()))
+}
+
+/// Returns the directory to create, the members of the new cluster, and the id of this one.
+fn check(options: &RestoreOptions) -> Result<(MemberDir, Vec<Member>, u64), ToolError> {
+    let dir = MemberDir::new(&options.data_dir, options.wal_dir.as_deref());
+    refuse_existing(options, &dir)?;
+    let initial_members = initial_members(&options.initial_cluster, &options.initial_cluster_token)?;
+    let own = find_own_member(&initial_members, &options.name, &options.peer_urls)?.id;
+    Ok((dir, initial_members, own))
+}
+
+/// Makes a member's directory of one that has only a database.
+fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own: u64) -> Result<Restored, ToolError> {
+    let last = EntryId { term: TERM, index: members.len() as u64 };
+    let (bumped_to, old_ids) = rewrite_db(options, &dir.db(), &members, last)?;
+    write_log(&options.disk, dir, &members, own, last)?;
+    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+    let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
+    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to, repeats_ids, warnings: Vec::new() })
+}
+
+fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
+    let disk = &options.disk;
+    let not_empty = || ToolError::DataDirNotEmpty { path: options.data_dir.clone() };
+    // Such a path names nothing now, but may name a member's directory once its missing parts are created.
+    let leaves_missing_dir = |path: &Path| path.ends_with("..") && !disk.exists(path).unwrap_or(false);
+    if options.data_dir.ancestors().chain(dir.wal().ancestors()).any(leaves_missing_dir) {
+        return Err(not_empty());
+    }
+    // Scripts delete only `member`, because etcd leaves nothing beside it. What Quorate has left there stays as it is.
+    let is_leftover =
+        |name: &String| layout::find(Parent::DataDir, name).is_some_and(|row| row.owner == Owner::Quorate);
+    match disk.list(&options.data_dir) {
+        Ok(names) if names.iter().all(is_leftover) || unfinished::is_marked(disk.as_ref(), &options.data_dir) => {}
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Ok(_) | Err(_) => return Err(not_empty()),
+    }
+    match disk.exists(dir.wal()) {
+        Ok(false) => Ok(()),
+        Ok(true) if unfinished::owns_log(disk.as_ref(), dir) => Ok(()),
+        Ok(true) => Err(ToolError::WalDirExists { path: dir.wal().to_owned() }),
+        Err(source) => Err(io_error("cannot stat", dir.wal())(source)),
+    }
+}
+
+/// Checks the header and the length of the file.
+fn check_header(disk: &Arc<dyn Disk>, path: &Path) -> Result<(), ToolError> {
+    match open_db(disk, path, bolt::Options { read_only: true, ..bolt::Options::default() }) {
+        Err(refusal @ (ToolError::InvalidDatabase { .. } | ToolError::NoFile { .. })) => Err(refusal),
+        // A locked file is accepted here, because the copy is checked again.
+        _ => Ok(()),
+    }
+}
+
+/// Returns the damage that the copy has corrected.
+fn copy_by_checksums(options: &RestoreOptions, checksums: &Path, to: &Path) -> Result<Option<bolt::Damage>, ToolError> {
+    let target = options.disk.open(to, Open::CreateNew { mode: 0o600 }).map_err(io_error("cannot create", to))?;
+    let corrected = live::copy(&options.disk, &options.snapshot, checksums, target.as_ref())?;
+    target.sync_all().map_err(io_error("cannot sync", to))?;
+    Ok(corrected)
+}
+
+/// Copies the database without the checksum at its end, and verifies it unless `skip_hash_check` is set.
+fn copy_checked(disk: &dyn Disk, from: &Path, to: &Path, skip_hash_check: bool) -> Result<(), ToolError> {
+    let source = match disk.open(from, Open::Read) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            return Err(ToolError::NoFile { path: from.to_owned() });
+        }
+        other => other.map_err(io_error("cannot open", from))?,
+    };
+    let len = source.len().map_err(io_error("cannot measure", from))?;
+    let has_checksum = len % 512 == CHECKSUM_BYTES;
+    if !has_checksum && !skip_hash_check {
+        return Err(ToolError::NoChecksum);
+    }
+    let image_len = if has_checksum { len - CHECKSUM_BYTES } else { len };
+    let target = disk.open(to, Open::CreateNew { mode: 0o600 }).map_err(io_error("cannot create", to))?;
+    let mut hash = Sha256::new();
+    let mut buffer = vec![0; COPY_BYTES];
+    let mut offset = 0;
+    while offset < image_len {
+        let want = usize::try_from(image_len - offset).unwrap_or(COPY_BYTES).min(COPY_BYTES);
+        source.read_exact_at(offset, &mut buffer[..want]).map_err(io_error("cannot read", from))?;
+        hash.update(&buffer[..want]);
+        target.write_all_at(offset, &buffer[..want]).map_err(io_error("cannot write", to))?;
+        offset += want as u64;
+    }
+    target.sync_all().map_err(io_error("cannot sync", to))?;
+    if has_checksum && !skip_hash_check {
+        let mut expected = vec![0; CHECKSUM_BYTES as usize];
+        source.read_exact_at(image_len, &mut expected).map_err(io_error("cannot read", from))?;
+        let got = hash.finalize().to_vec();
+        if got != expected {
+            return Err(ToolError::WrongChecksum { expected, got });
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the membership, raises the revision if requested, and sets the applied entry to the last bootstrap entry.
+/// Keeps everything else. Returns the raised revision, and the ids of the old members as text.
+fn rewrite_db(
+    options: &RestoreOptions,
+    db: &Path,
+    initial_members: &[Member],
+    last: EntryId,
+) -> Result<(Option<i64>, Vec<bytes::Bytes>), ToolError> {
+    let write_term = has_term_key(options, db)?;
+    let mut store = open_store(&options.disk, db, Options { write_term, ..Options::default() })?;
+    let old = [Bucket::Members, Bucket::MembersRemoved].map(|bucket| store.image().scan(bucket, b"", None));
+    let old_ids = old.into_iter().flatten().map(|pair| pair.map(|(id, _)| id)).collect::<mvcc::Result<_>>()?;
+    let mut edit = store.offline();
+    edit.clear(Bucket::Members)?;
+    edit.clear(Bucket::MembersRemoved)?;
+    for member in initial_members {
+        edit.put_raw(Bucket::Members, id_text(member.id).as_bytes(), &member.to_json());
+    }
+    // The new cluster decides its own version: a higher one would keep older releases from starting after `etcdutl migrate`.
+    edit.delete_raw(Bucket::Cluster, Bucket::CLUSTER_VERSION);
+    let bumped_to = match options.bump_revision {
+        by if by > 0 => Some(edit.bump_revision(by, options.mark_compacted)?),
+        _ => None,
+    };
+    edit.force_applied(last);
+    if let Some(job) = store.seal(u64::MAX) {
+        let committed = job.run()?;
+        store.committed(committed);
+    }
+    Ok((bumped_to, old_ids))
+}
+
+/// Whether the database contains the key `term`, which identifies the schema of 3.5 and later. A database of 3.4 stays
+/// one, because a member started as 3.4 accepts no newer schema.
+fn has_term_key(options: &RestoreOptions, db: &Path) -> Result<bool, ToolError> {
+    let store = open_store(&options.disk, db, Options::default())?;
+    Ok(store.image().get(Bucket::Meta, MetaKey::Term.name().as_bytes())?.is_some())
+}
+
+/// Writes the snapshot file first, then the log with the bootstrap entries and the record of the snapshot.
+fn write_log(
+    disk: &Arc<dyn Disk>,
+    dir: &MemberDir,
+    initial_members: &[Member],
+    own: u64,
+    last: EntryId,
+) -> Result<(), ToolError> {
+    let conf_state =
+        ConfState { voters: initial_members.iter().map(|member| member.id).collect(), ..ConfState::default() };
+    let EntryId { term, index } = last;
+    let mut state_options = StateOptions::new(disk.clone(), dir.db(), own);
+    state_options.v2_snapshot = Some(V2Snapshot { index, term, json: bytes::Bytes::new() });
+    let data = State::open(state_options)?.snapshot_json();
+    let metadata = SnapshotMetadata { conf_state: Some(conf_state.clone()), index, term };
+    SnapFiles::new(disk.clone(), &dir.snap()).save(&Snapshot { data, metadata: Some(metadata) })?;
+    let initial = InitialRecords {
+        hard_state: HardState { term, vote: initial_members.first().map_or(0, |member| member.id), commit: index },
+        entries: bootstrap_entries(initial_members),
+        snapshot: Some(walpb::Snapshot { index, term, conf_state: Some(conf_state) }),
+    };
+    let ids: Vec<u64> = initial_members.iter().map(|member| member.id).collect();
+    Wal::create_with(disk.clone(), dir.wal(), own, cluster_id(&ids), &initial, wal::Options::default())?.close()?;
+    Ok(())
+}
