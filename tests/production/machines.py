@@ -47,6 +47,13 @@ def interrupted(at: str, action: str, command: str) -> str:
     return f"(export INTERRUPT_AT='{at}' INTERRUPT_WITH={shlex.quote(action)}; {command})"
 
 
+def blocks_by_heading(page: str, mark: str) -> dict[str, list[str]]:
+    """The code blocks with this mark, for each section that has any."""
+    sections = re.split(r"(?m)^## ", (CHECKOUT / page).read_text())[1:]
+    found = {text.split("\n")[0]: re.findall(rf"(?ms)^```{mark}\n(.*?)^```", text) for text in sections}
+    return {heading: blocks for heading, blocks in found.items() if blocks}
+
+
 class Machines(ExitStack):
     """Machine N has the addresses 10.0.0.N and fd00::N, and the name hostN.test."""
 
@@ -58,9 +65,7 @@ class Machines(ExitStack):
         self.parents: dict[int, subprocess.Popen[bytes]] = {}
         path = f"{folder}/bin:{ours}:{os.environ['PATH']}"
         self.variables = {"PATH": path, "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
-        sections = re.split(r"(?m)^## ", (CHECKOUT / "docs/production.md").read_text())[1:]
-        sections = [text for text in sections if "```sh" in text]
-        self.unread: dict[str, list[str]] = {text.split("\n")[0]: re.findall(r"(?ms)^```sh\n(.*?)^```", text) for text in sections}
+        self.unread = blocks_by_heading("docs/production.md", "sh") | blocks_by_heading("docs/restore.md", "sh operator")
         for block in sum(self.unread.values(), []):
             check(not re.search(r"\b(for|until|while|sed|export)\b|\(\)", block), f"the page has a script: {block}")
 

@@ -31,7 +31,7 @@ def restore_after_a_drill(machines: Machines) -> None:
     late_write = f"{CTL} put /state 'after the drill'"
     revision = put(machines, "before the question")
     answer = f"{{ until grep -q 'type the' asked; do sleep 0.1; done; {late_write} >&2; echo prod; }}"
-    printed = machines.sh(f": >asked; {answer} | {machines.take('Restore the cluster').strip()} | tee asked")
+    printed = machines.sh(f": >asked; {answer} | {machines.take('Restore the cluster with one command').strip()} | tee asked")
     check(re.search("Loses: +no keys", printed) and "write the archive" in printed, printed)
     check_restored(machines, "after the drill", revision)
     machines.await_no_finding()

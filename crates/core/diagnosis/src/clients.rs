@@ -172,7 +172,7 @@ fn future_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> 
     let evidence =
         format!("One has asked for revision {wanted}, but the cluster is at {revision}. That happens after a restore.");
     let remedy =
-        "Restart these clients. Next time, restore with --bump-revision and --mark-compacted (docs/backup.md).";
+        "Restart these clients. Next time, restore with --bump-revision and --mark-compacted (docs/restore.md).";
     Some(ahead.complete_finding(finding, &evidence, remedy))
 }
 
