@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, span, warning};
 
 const COMPARE_SNAPSHOTS: &str = "If it stays unknown which member is right, save a snapshot of each, compare their keys, and \
-                                 restore the cluster from the right one (docs/recovery.md).";
+                                 restore the cluster from the right one (docs/restore.md).";
 
 fn all<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a IntegrityFacts> {
     cluster.reporting().filter_map(|facts| facts.integrity.as_ref())
