@@ -43,7 +43,7 @@ pub fn users() -> Vec<Suite> {
                 Shared,
                 "tests/pages/replay --ours {checked} docs/getting-started.md
                  tests/pages/run --ours {checked} README.md \\
-                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,restore,console,import-export}.md",
+                 docs/{cluster,configure,operating,tls,backup,backup-recipes,recovery,restore,console,import-export}.md",
             ),
         suite(
             "services",
