@@ -9,24 +9,18 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from crates/server/config/src/flags/rows.rs. To rewrite it: UPDATE=1 cargo test -p config -->
 
-This page lists all settings of the server. [etcdctl.md](etcdctl.md) and [etcdutl.md](etcdutl.md) have those of the two tools.
+This page lists all settings of the server. [configure.md](configure.md) shows how to give them as flags, as environment variables or in a
+file. [etcdctl.md](etcdctl.md) and [etcdutl.md](etcdutl.md) have the flags of the two tools.
 
-## Three ways to give a setting
+## Details of variables and files
 
-| way | example |
-|---|---|
-| a flag | `etcd --data-dir /var/lib/etcd` |
-| an environment variable | `ETCD_DATA_DIR=/var/lib/etcd etcd` |
-| a key in a YAML file that you name with `--config-file` | `data-dir: /var/lib/etcd` |
-
-**Variables.** The name is `ETCD_` and the flag's name in upper case, with `_` for `-`. If you set both a flag and its variable, the server
-uses the flag and logs that. (etcd 3.4 and later refuse to start.) The server removes quotes around the value of a variable, unless it is a
-password. If a member already has its data in a directory with such quotes in its name, it keeps using that directory.
+**Variables.** The server removes quotes around the value of a variable, unless it is a password. If a member already has its data in a
+directory with such quotes in its name, it keeps using that directory.
 
 One variable has no flag: `GOMAXPROCS` sets the number of threads that serve clients. The default is one thread for each CPU.
 
-**Files.** If you use a configuration file, the server ignores all other flags and variables. The file may be UTF-8 or UTF-16. The server
-reads only its first YAML document. Numbers may be in quotes, and durations may have a unit, such as `5s`.
+**Files.** A configuration file may be UTF-8 or UTF-16. The server reads only its first YAML document. Numbers may be in quotes, and
+durations may have a unit, such as `5s`.
 
 **Old names.** The command line also accepts the names from etcd 3.2 to 3.6, such as `--experimental-initial-corrupt-check`. The server
 then logs a warning with the current name. In variables and files, an old name works only if `--compat-version` names a release that had it.
