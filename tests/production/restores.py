@@ -21,6 +21,10 @@ def check_restored(machines: Machines, value: str, old_revision: int, among: tup
         check(text == value and found["header"]["revision"] > old_revision + 1e6, (number, text, found))
 
 
+def wipe(machines: Machines, number: int) -> None:
+    machines.on(number, "systemctl stop etcd; rm -rf /var/lib/etcd/* /etc/etcd/member")
+
+
 def restore_after_a_drill(machines: Machines) -> None:
     before = machines.state()
     check("keep it up to date" in machines.follow("Test the backup"), "the drill has not checked the members")
@@ -66,8 +70,9 @@ def restore_killed_at_each_step(machines: Machines) -> None:
         machines.sh(f"{killed} >>killed.log 2>&1 && exit 1; [ $? = 137 ]")
         if step.endswith("check"):
             continue
-        # The later runs must remember the revision.
-        command = f"{RESTORE} --yes"
+        if step.endswith("install"):
+            # A recorded restore knows its state.
+            command = f"{RESTORE} --yes"
         # A boot would do this. Neither it nor a delivery may bring an old member back.
         machines.on(3 if step == "1 stage" else 2, "flock /run/quorate-cluster.lock systemctl start --no-block etcd")
         if step in ("1 stage", "1 install"):
@@ -93,9 +98,22 @@ def restore_given_up(machines: Machines) -> None:
     before = machines.state()
     machines.refuses(f"echo no | {RESTORE}", 1, "this was not done")
     check(machines.state() == before, "a restore was given up without consent")
-    machines.refuses(f"(echo prod; echo no) | {RESTORE}", 1, "That no longer counts")
+    machines.refuses(f"(echo prod; echo no) | {RESTORE}", 1, "this was not done")
     machines.sh("etcdutl cluster deliver prod; etcdutl cluster drill prod")
     check(put(machines, "after giving up") == revision + 1, "it is no longer the old cluster")
+
+
+def choice_of_an_earlier_restore(machines: Machines) -> None:
+    """The restore is killed when its cluster runs. That takes writes, and then loses all disks."""
+    put(machines, "in the file")
+    machines.sh(f"{CTL} snapshot save backup.db; {RESTORE} --yes --snapshot-file backup.db")
+    machines.sh("sed -i '$s/is-finished: true/is-finished: false/' prod/operator/restores.yml")
+    revision = put(machines, "after the file")
+    machines.sh(f"{CTL} archive status --wait 1m")
+    for number in MEMBERS:
+        wipe(machines, number)
+    check("is given up" in machines.sh(f"{RESTORE} --yes"), "the restore was not unfinished")
+    check_restored(machines, "after the file", revision)
 
 
 def members_that_are_not_gone(machines: Machines) -> None:

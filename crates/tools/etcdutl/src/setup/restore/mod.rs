@@ -25,13 +25,13 @@ use tls::UnixTime;
 use self::plan::Plan;
 use self::record::Restore;
 use self::source::{Choice, SNAPSHOT_FILE, Source, Wanted};
-use super::advice;
 use super::backup::Backup;
 use super::deliver::{self, ALLOW_INVALID, ALLOW_OLDER, Delivery, REPLACE_MEMBER, WAIT};
 use super::directory::Directory;
 use super::live::Live;
 use super::machines::{self, Access, Machine, SSH_USER};
 use super::payload::Payload;
+use super::{advice, member_config};
 use crate::archive::restore::{TO_REVISION, TO_TIME};
 
 const NO_ARCHIVE: &str = "the members have no archive-to; give a file of 'etcdctl snapshot save' with --snapshot-file";
@@ -79,10 +79,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let mut machines = machines::connect(&directory.members, flags.get(SSH_USER), Access::Change)?;
     let overrides = deliver::overrides(flags, &[ALLOW_INVALID, ALLOW_OLDER, REPLACE_MEMBER]);
     leave_out_broken(&mut machines, &payloads, flags.get(GONE), &overrides);
-    let noted = machines.iter().find_map(|machine| serde_json::from_str(&machine.facts().ok()?.fence?).ok());
-    let earlier = record::unfinished(&directory)?.map(|restore| restore.choice).or(noted);
     let unfinished = resume::unfinished(&mut directory, &machines, flags)?;
-    let choice = carry_over(choice, earlier, &directory, unfinished.as_ref())?;
+    let choice = if unfinished.is_some() { choice } else { carry_over(choice, &directory, &machines)? };
     if !choice.typed.is_empty() {
         print(&format!("Chosen with {}\n", ctl_common::archive::shown(choice.typed.as_bytes())))?;
     }
@@ -117,23 +115,23 @@ fn leave_out_broken(machines: &mut [Machine], payloads: &[Payload], gone: &[Stri
     }
 }
 
-/// The choice of an interrupted run stays valid, unless this run makes another one.
-fn carry_over(
-    choice: Choice,
-    earlier: Option<Choice>,
-    directory: &Directory,
-    unfinished: Option<&Restore>,
-) -> Result<Choice, Exit> {
-    let Some(earlier) = earlier.filter(|earlier| choice.continues(earlier) && !earlier.typed.is_empty()) else {
+/// A run that was interrupted before its record has left its choice on the machines. If this run repeats the flag, "10m ago" stays
+/// the same moment. A run never takes over a flag that it lacks: the cluster may have taken writes since that choice.
+fn carry_over(choice: Choice, directory: &Directory, machines: &[Machine]) -> Result<Choice, Exit> {
+    let token = directory.token()?;
+    let noted = |machine: &Machine| {
+        let noted: Choice = serde_json::from_str(&machine.facts().ok()?.fence?).ok()?;
+        (machine.installed_setting(member_config::TOKEN)? == token).then_some(noted)
+    };
+    let Some(earlier) = machines.iter().find_map(noted).filter(|earlier| !earlier.typed.is_empty()) else {
         return Ok(choice);
     };
-    // Somebody has gone back to the old cluster, so the earlier choice would drop its new writes.
-    if unfinished.is_none() && Live::new(directory)?.members().is_ok() {
-        let typed = ctl_common::archive::shown(earlier.typed.as_bytes());
-        cli::errln!("note: an interrupted restore had {typed}. That no longer counts, because the cluster works.");
-        return Ok(choice);
+    if earlier.typed == choice.typed && Live::new(directory)?.members().is_err() {
+        return Ok(earlier);
     }
-    Ok(earlier)
+    let typed = ctl_common::archive::shown(earlier.typed.as_bytes());
+    cli::errln!("note: an interrupted restore had {typed}. This one chooses anew, so check what it restores.");
+    Ok(choice)
 }
 
 pub fn refuse_if_unfinished(directory: &Directory) -> Result<(), Exit> {

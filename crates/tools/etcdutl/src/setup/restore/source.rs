@@ -29,7 +29,7 @@ pub enum Wanted {
     File(PathBuf),
 }
 
-/// What the operator has chosen. The run after an interruption takes it over, so that "10m ago" stays the same moment.
+/// What the operator has chosen. A relative time is stored as the moment that it meant.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Choice {
