@@ -116,6 +116,24 @@ def choice_of_an_earlier_restore(machines: Machines) -> None:
     check_restored(machines, "after the file", revision)
 
 
+def only_voter_is_off(machines: Machines) -> None:
+    """The file lists three voters, but the cluster has shrunk to one since."""
+    revision = put(machines, "before it shrank")
+    machines.sh(f"{CTL} snapshot save backup.db")
+    for number in 2, 3:
+        wipe(machines, number)
+        machines.on(number, "mv /usr/bin/etcd /usr/bin/hidden")
+    machines.sh(f"{RESTORE} --yes --snapshot-file backup.db --gone m2,m3")
+    for number in 2, 3:
+        machines.on(number, "mv /usr/bin/hidden /usr/bin/etcd")
+    machines.power(1, is_on=False)
+    machines.refuses(f"{RESTORE} --yes --snapshot-file backup.db", 1, "--gone m1")
+    machines.power(1, is_on=True)
+    machines.sh("etcdutl cluster deliver prod")
+    retry("all vote", lambda: machines.sh(f"{CTL} member list | grep -c ', false$' | grep -x 3"))
+    check_restored(machines, "before it shrank", revision)
+
+
 def members_that_are_not_gone(machines: Machines) -> None:
     revision = put(machines, "kept")
     for number in 2, 3:

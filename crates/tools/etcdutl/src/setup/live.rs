@@ -92,6 +92,13 @@ impl Live {
         Ok(lists.swap_remove(0).members)
     }
 
+    /// The number of voters in the list of each member that answers. A member needs no majority for that.
+    pub fn known_sizes(&self) -> Vec<usize> {
+        let lists = self.ask(&methods::MEMBER_LIST, &MemberListRequest { linearizable: false }, CALL_TIMEOUT);
+        let voters = |members: &[Member]| members.iter().filter(|member| !member.is_learner).count();
+        lists.iter().flatten().map(|list| voters(&list.members)).filter(|count| *count > 0).collect()
+    }
+
     /// The header of the member with the highest revision, if any answers.
     pub fn newest(&self) -> Option<ResponseHeader> {
         let answers = self.ask(&methods::STATUS, &StatusRequest {}, CALL_TIMEOUT).ok()?;

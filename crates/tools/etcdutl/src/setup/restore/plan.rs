@@ -101,7 +101,10 @@ impl<'a> Plan<'a> {
             matches!(source, Source::File { .. }) && !contents.members.iter().any(|member| is_among(member, &listed));
         let old = match &running {
             Some(members) => OldCluster::of_running(members.clone()),
-            None => OldCluster::guessed(listed, &contents.members, sizes.into_iter().chain(contents.size)),
+            None => {
+                sizes.extend(contents.size.into_iter().chain(later_sizes(directory, live, &places)?));
+                OldCluster::guessed(listed, &contents.members, sizes.into_iter())
+            }
         };
         check_majority(&old, &places, machines, gone)?;
         places[..voters].iter().try_for_each(|place| check_space(place, contents.bytes))?;
@@ -252,6 +255,19 @@ fn wanted_voters(running: Option<&[Member]>, source: &Source<'_>, stored: Option
         Source::Archived { .. } => voters.max(stored.unwrap_or(0)),
         Source::File { .. } => voters,
     }
+}
+
+/// The numbers of voters that the old cluster may have had after the restored state.
+fn later_sizes(directory: &Directory, live: &Live, places: &[Place<'_>]) -> Result<Vec<usize>, Exit> {
+    // Empty machines prove nothing. The cluster may have shrunk to a machine that is off.
+    if places.iter().all(|place| !place.facts.has_data) {
+        return Ok(vec![1]);
+    }
+    let mut sizes = live.known_sizes();
+    if sizes.is_empty() {
+        sizes.extend(record::read(directory)?.last().map(|restore| 2 * restore.majority - 1));
+    }
+    Ok(sizes)
 }
 
 fn at(machine: &Machine, why: &str) -> Exit {
