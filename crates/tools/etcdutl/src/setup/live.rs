@@ -79,6 +79,17 @@ impl Live {
         })
     }
 
+    /// Also asks these members, which the directory may lack.
+    pub fn including(mut self, members: &[Member]) -> Live {
+        for member in members {
+            // A member announces its client URLs only after its start. `init` uses the standard ports.
+            let assumed = member.peer_urls.first().map(|url| url.replace(":2380", ":2379"));
+            let url = member.client_urls.first().cloned().or(assumed).and_then(|url| Url::parse(&url).ok());
+            self.urls.extend(url.filter(|url| !self.urls.contains(url)));
+        }
+        self
+    }
+
     /// Who is ready, as `etcdctl member can-stop` sees it.
     pub fn readiness(&self) -> Result<Vec<MemberReadiness>, String> {
         let mut views = self.ask(&methods::reports::READINESS, &ReadinessRequest {}, READINESS_TIMEOUT)?.into_iter();

@@ -33,6 +33,8 @@ pub struct Plan<'a> {
     unreached: Vec<&'a Machine>,
     /// Members of the running cluster that the directory lacks.
     strangers: Vec<String>,
+    /// The old members that the operator has declared gone.
+    declared_gone: Vec<Member>,
     /// Whether the backup has none of the old cluster's members.
     is_foreign: bool,
     /// The highest revision of the old cluster that is known.
@@ -129,7 +131,21 @@ impl<'a> Plan<'a> {
             member_config::for_successor(&member.config, &draft.token, draft.archive.as_deref())?;
         }
         let unreached = machines.iter().filter(|machine| !machine.is_reached()).collect();
-        Ok(Plan { directory, places, voters, absent, unreached, strangers, is_foreign, highest, is_lossless, draft })
+        let declared_gone =
+            old.candidates.into_iter().filter(|member| gone.contains(&autopilot::name_of(member))).collect();
+        Ok(Plan {
+            directory,
+            places,
+            voters,
+            absent,
+            unreached,
+            strangers,
+            declared_gone,
+            is_foreign,
+            highest,
+            is_lossless,
+            draft,
+        })
     }
 
     pub fn text(&self, source: &Source<'_>) -> Result<String, Exit> {
@@ -180,7 +196,7 @@ impl<'a> Plan<'a> {
                 thread.join().expect("a stop does not panic").map_err(|why| at(machine, &why))
             })
         })?;
-        if live.members().is_ok() {
+        if Live::new(self.directory)?.including(&self.declared_gone).members().is_ok() {
             return Err(Exit::error(
                 "the old cluster still takes writes, so the members in --gone are not gone; stop them",
             ));
