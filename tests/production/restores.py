@@ -150,7 +150,10 @@ def members_that_are_not_gone(machines: Machines) -> None:
 
 
 def moved_archive(machines: Machines) -> None:
-    machines.sh("cp -r prod before-move; sed -i 's,s3://backups/prod,&-moved,' prod/members/*/etcd.yml; etcdutl cluster deliver prod")
+    machines.sh("cp -r prod before-move; sed -i 's,s3://backups/prod,&-moved,' prod/members/*/etcd.yml")
+    killed = interrupted("10.0.0.3 restart", 'kill -9 "$ETCDUTL" "$PPID"', "etcdutl cluster deliver prod")
+    machines.sh(f"{killed} >>killed.log 2>&1 && exit 1; [ $? = 137 ]")
+    machines.sh("etcdutl cluster deliver prod")
     machines.refuses("etcdutl cluster drill before-move", 1, "this directory is an old copy")
     machines.sh("etcdutl cluster drill prod")
 

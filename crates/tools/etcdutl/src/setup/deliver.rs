@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::live::{Live, persist};
 use super::machines::{self, Access, Changes, Machine, Obstacle, SSH_USER, Service, Step};
 use super::payload::Payload;
-use super::{advice, credentials, preflight, restore};
+use super::{advice, archive_move, credentials, preflight, restore};
 
 pub const WAIT: TypedFlag<Duration> =
     TypedFlag::new("wait", "5m", "how long a member may take to be ready after its start");
@@ -84,8 +84,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     });
     let delivery = offered.or_else(|exit| directory.files.undo().map_err(Exit::from).and(Err(exit)))?;
     let starts_members = delivery.offers.iter().flatten().any(|changes| changes.step != Step::Keep);
-    let former_urls: Vec<String> =
-        machines.iter().filter_map(|machine| machine.installed_setting("archive-to")).collect();
+    let former_urls = backup.as_ref().map(|backup| archive_move::begin(&directory, backup, &machines)).transpose()?;
+    let former_urls = former_urls.unwrap_or_default();
     let (report, live) = (delivery.carry_out(flags.get(WAIT))?, Live::new(&directory)?);
     print(&lines(&machines, &report))?;
     let failed = report.iter().filter(|outcome| outcome.is_err()).count();
@@ -96,16 +96,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             report.len()
         )));
     }
-    let Some(backup) = backup.filter(|_| starts_members) else { return Ok(()) };
+    let Some(backup) = backup.filter(|_| starts_members || !former_urls.is_empty()) else { return Ok(()) };
     await_archive(&live, flags.get(WAIT))?;
-    for former in former_urls.iter().filter(|url| **url != backup.url) {
-        // The first step matters if the archive has moved back.
-        if let Err(why) = backup.forget_successor(former).and_then(|()| backup.at(former).name_successor(&backup.url)) {
-            cli::errln!("warning: an old copy of this directory could restore the old archive: {why}");
-            break;
-        }
-    }
-    Ok(())
+    archive_move::finish(&directory, &backup, &former_urls)
 }
 
 pub fn warn_of_password(directory: &Directory, live: &Live) {

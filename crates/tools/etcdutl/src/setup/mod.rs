@@ -5,6 +5,7 @@
 //! what it has written. `deliver`, `restore`, `drill`, `status` and `rebuild` have modules of their own, and log in on the machines.
 
 mod advice;
+mod archive_move;
 mod backup;
 mod certificates;
 mod credentials;
