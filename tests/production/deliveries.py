@@ -38,7 +38,8 @@ def changed_settings(machines: Machines) -> None:
     pids = machines.member_pids()
     machines.power(3, is_on=False)
     printed = machines.sh(f"{DELIVER} --wait 2s 2>&1 || true")
-    check(printed.count("still needs a restart") == 2 and re.search("m3 .* cannot be reached", printed) and "3 of 3" in printed, printed)
+    check(re.search("m1 .* still needs a restart.*\nm2 .* keeps its former settings", printed), printed)
+    check(re.search("m3 .* cannot be reached", printed) and "3 of 3" in printed, printed)
     check(machines.member_pids()[:2] == pids[:2], "the last majority was restarted")
     machines.power(3, is_on=True)
     with machines.writing():
@@ -55,15 +56,18 @@ def changed_settings(machines: Machines) -> None:
 
 
 def settings_that_cannot_start(machines: Machines) -> None:
-    """No check finds that the machines lack a directory. Meanwhile, root has another password than the directory says."""
+    """`can-stop` notices the missing directory, but only a start shows that the address is in use. Root has another password meanwhile."""
     set_password = "etcdctl --context prod user passwd root --interactive=false"
     others = machines.state()[2:4]
-    machines.sh(f"echo other | {set_password}; echo 'log-outputs: [/nowhere/etcd.log]' | tee -a prod/members/*/etcd.yml")
-    printed = machines.sh(f"{DELIVER} --wait 3s 2>&1 && exit 1; true")
-    check(re.search("m1 .* is not ready", printed) and printed.count("keeps its former settings") == 2, printed)
-    check("root has another password" in printed, printed)
-    check(machines.state()[2:4] == others, "the settings have reached a member that would fail with them at its next boot")
-    machines.sh(f"{set_password} <prod/operator/root-password; sed -i /nowhere/d prod/members/*/etcd.yml")
+    machines.sh(f"echo other | {set_password}")
+    for edit, reason in ("$a log-outputs: [/nowhere/log]", "might not start"), ("s/:2381/:22/", "is not ready"):
+        machines.sh(f"sed -i '{edit}' prod/members/*/etcd.yml")
+        printed = machines.sh(f"{DELIVER} --wait 8s 2>&1 && exit 1; true")
+        check(re.search(f"m1 .* {reason}", printed) and printed.count("keeps its former settings") == 2, printed)
+        check("root has another password" in printed, printed)
+        check(machines.state()[2:4] == others, "the settings have reached a member that would fail with them at its next boot")
+        machines.sh("sed -i '/nowhere/d; s/127.0.0.1:22/127.0.0.1:2381/' prod/members/*/etcd.yml")
+    machines.sh(f"{set_password} <prod/operator/root-password")
     check(machines.sh(DELIVER).count("up to date") == 2, "a working member was restarted")
 
 

@@ -63,8 +63,6 @@ pub const COMMAND: Command = Command {
 /// For an answer that changes soon or not at all, such as that of `can-stop` when the member before has just become ready.
 const SHORT_WAIT: Duration = Duration::from_secs(20);
 
-const OTHER_FAILED: &str = "another member has not become ready";
-
 /// The outcome for each member, as a sentence.
 pub type Report = Vec<Result<String, String>>;
 
@@ -246,23 +244,27 @@ impl<'a> Delivery<'a> {
         let mut awaited = self.with_step(&report, &[Step::Start, Step::Renew]);
         awaited.extend(stuck.into_iter().filter(|index| report[*index].is_ok()));
         let mut has_failed = self.await_ready(&live, &awaited, wait, &mut report).is_err();
-        let mut can_stop_wait = SHORT_WAIT;
+        let mut is_restart_pending = false;
         for index in serving {
             let machine = &self.machines[index];
             if self.is_installed_late(index) {
-                let installed = if has_failed { Err(OTHER_FAILED.to_owned()) } else { self.install(index)? };
+                let installed = match has_failed || is_restart_pending {
+                    true => Err("another member must first start with its new files".to_owned()),
+                    false => self.install(index)?,
+                };
                 if let Err(why) = installed {
                     report[index] = Err(format!("keeps its former settings: {why}"));
                     continue;
                 }
             }
+            let can_stop_wait = if is_restart_pending { Duration::ZERO } else { SHORT_WAIT.min(wait) };
             let verdict = match has_failed {
-                true => Err(OTHER_FAILED.to_owned()),
-                false => persist(can_stop_wait.min(wait), || can_stop(&live.readiness()?, &machine.name)),
+                true => Err("another member has not become ready".to_owned()),
+                false => persist(can_stop_wait, || can_stop(&live.readiness()?, &machine.name)),
             };
             if let Err(why) = verdict.and_then(|()| machine.restart()) {
                 report[index] = Err(format!("has its files, but still needs a restart: {why}"));
-                can_stop_wait = Duration::ZERO;
+                is_restart_pending = true;
                 continue;
             }
             has_failed = self.await_ready(&live, &[index], wait, &mut report).is_err();
@@ -274,8 +276,8 @@ impl<'a> Delivery<'a> {
     }
 
     /// Only a start proves that settings work. So a serving member gets new ones just before its own restart, and not at all
-    /// if another member has failed: it would fail too at its next boot. Certificates are never held back, because the member
-    /// that restarts first may need the others to have them.
+    /// while another member has not started with them: it could fail at its next boot. Certificates are never held
+    /// back, because the member that restarts first may need the others to have them.
     fn is_installed_late(&self, index: usize) -> bool {
         let changes_no_certificate = |changes: &Changes| !changes.files.iter().any(|name| name.ends_with(".pem"));
         let Ok(changes) = &self.offers[index] else { return false };
