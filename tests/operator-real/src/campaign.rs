@@ -1,10 +1,10 @@
 //! Runs many seeds side by side, and reports and shortens those that fail.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use operator::{Abilities, Action, Program, expected_events, format_actions, generate, shrink};
+use parking_lot::Mutex;
 
 use crate::isolated::{self, Counts, Verdict};
 use crate::options::{Extent, Options};
@@ -89,14 +89,14 @@ pub fn run_generated<A: Script>(
             }
             let seed = options.first_seed + number;
             let verdict = run_and_report(options, &format!("seed {seed}"), &generate(seed))?;
-            totals.lock().expect("no worker panics").add(seed, verdict);
+            totals.lock().add(seed, verdict);
         }
     };
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..options.jobs).map(|_| scope.spawn(work)).collect();
         workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
     })?;
-    Ok(totals.into_inner().expect("no worker panics").report(expected))
+    Ok(totals.into_inner().report(expected))
 }
 
 pub fn replay_actions(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {

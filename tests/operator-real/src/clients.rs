@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use operator::{ClientEvent, LEASE_TTL, MACHINES_MAX, Machine, Service};
+use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::gateway::{Gateway, encode, number};
@@ -81,38 +82,34 @@ impl Clients {
     }
 
     pub fn add(&self, machine: Machine, address: SocketAddr) {
-        self.shared().addresses.insert(machine, address);
-        self.shared().services.insert(machine, Service::default());
+        self.shared.lock().addresses.insert(machine, address);
+        self.shared.lock().services.insert(machine, Service::default());
     }
 
     pub fn remove(&self, machine: Machine) {
-        self.shared().addresses.remove(&machine);
-        self.shared().services.remove(&machine);
+        self.shared.lock().addresses.remove(&machine);
+        self.shared.lock().services.remove(&machine);
     }
 
     pub fn service(&self, machine: Machine) -> Service {
-        self.shared().services.get(&machine).copied().unwrap_or_default()
+        self.shared.lock().services.get(&machine).copied().unwrap_or_default()
     }
 
     /// Sends nothing for a moment, so that the members reach the same index.
     pub fn hold_back(&self, duration: Duration) {
-        self.shared().quiet_until = self.began.elapsed() + duration;
+        self.shared.lock().quiet_until = self.began.elapsed() + duration;
     }
 
     pub fn take_events(&self) -> Vec<ClientEvent> {
-        std::mem::take(&mut self.shared().events)
-    }
-
-    fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().expect("no client panics")
+        std::mem::take(&mut self.shared.lock().events)
     }
 
     fn work(&self, machine: Machine) {
         for turn in u64::from(machine).. {
             std::thread::sleep(WRITE_INTERVAL);
-            let quiet_until = self.shared().quiet_until;
+            let quiet_until = self.shared.lock().quiet_until;
             std::thread::sleep(quiet_until.saturating_sub(self.began.elapsed()));
-            let Some(address) = self.shared().addresses.get(&machine).copied() else { continue };
+            let Some(address) = self.shared.lock().addresses.get(&machine).copied() else { continue };
             let gateway = Gateway { address, timeout: TIMEOUT };
             let began_at = self.began.elapsed();
             let written = self.write(gateway);
@@ -121,13 +118,13 @@ impl Clients {
             if turn.is_multiple_of(WRITES_PER_RENEWAL) {
                 let event = self.keep_lease(gateway, cluster);
                 let of_instance = keep_instance(gateway);
-                self.shared().events.extend(event.into_iter().chain(of_instance));
+                self.shared.lock().events.extend(event.into_iter().chain(of_instance));
             }
         }
     }
 
     fn note_turn(&self, machine: Machine, began_at: Duration, has_succeeded: bool) {
-        let mut shared = self.shared();
+        let mut shared = self.shared.lock();
         let Some(service) = shared.services.get_mut(&machine) else { return };
         if has_succeeded {
             *service = Service { served_at: Some(began_at), failing_since: None, tried_at: began_at };
@@ -140,7 +137,7 @@ impl Clients {
     /// Returns the cluster that has acknowledged the write.
     fn write(&self, gateway: Gateway) -> Option<u64> {
         let key = {
-            let mut shared = self.shared();
+            let mut shared = self.shared.lock();
             shared.keys_used += 1;
             shared.keys_used
         };
@@ -148,7 +145,7 @@ impl Clients {
         let value_bytes = if key.is_multiple_of(WRITES_PER_LARGE_ONE) { LARGE_VALUE_BYTES } else { 1 };
         let header = &gateway.put(&format!("{KEYS}{key}"), value_bytes)?["header"];
         let cluster = number(&header["cluster_id"]);
-        self.shared().events.push(ClientEvent::Written {
+        self.shared.lock().events.push(ClientEvent::Written {
             cluster,
             key,
             revision: number(&header["revision"]),
@@ -159,12 +156,12 @@ impl Clients {
 
     fn keep_lease(&self, gateway: Gateway, cluster: u64) -> Option<ClientEvent> {
         let sent_at = self.began.elapsed();
-        let held = self.shared().leases.get(&cluster).copied();
+        let held = self.shared.lock().leases.get(&cluster).copied();
         let Some(lease) = held else {
             let granted = gateway.call("lease/grant", json!({"TTL": LEASE_TTL.as_secs()}))?;
             let cluster = number(&granted["header"]["cluster_id"]);
             let lease = number(&granted["ID"]);
-            self.shared().leases.insert(cluster, lease);
+            self.shared.lock().leases.insert(cluster, lease);
             return Some(ClientEvent::Renewed { cluster, lease, sent_at });
         };
         let renewal = &gateway.call("lease/keepalive", json!({"ID": lease.to_string()}))?["result"];
@@ -175,7 +172,7 @@ impl Clients {
         if number::<i64>(&renewal["TTL"]) > 0 {
             return Some(ClientEvent::Renewed { cluster, lease, sent_at });
         }
-        self.shared().leases.remove(&cluster);
+        self.shared.lock().leases.remove(&cluster);
         Some(ClientEvent::Expired { cluster, lease, answered_at: self.began.elapsed() })
     }
 }

@@ -2,9 +2,10 @@
 
 use super::{PATIENT, Setup, metric, parse, status, verify};
 use crate::common::{Server, get, put, until};
+use parking_lot::Mutex;
 use std::io::{BufRead, BufReader};
 use std::os::unix::net::UnixDatagram;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use testkit::ports::free_ports;
 use tonic::Code;
 
@@ -12,16 +13,14 @@ use tonic::Code;
 fn collect(mut next: impl FnMut() -> Option<Vec<u8>> + Send + 'static) -> Arc<Mutex<Vec<u8>>> {
     let text = Arc::new(Mutex::new(Vec::new()));
     let shared = text.clone();
-    std::thread::spawn(move || {
-        std::iter::from_fn(&mut next).for_each(|line| shared.lock().expect("a lock").extend(line))
-    });
+    std::thread::spawn(move || std::iter::from_fn(&mut next).for_each(|line| shared.lock().extend(line)));
     text
 }
 
 async fn until_stopped(text: &Mutex<Vec<u8>>) -> Vec<u8> {
     let has_stopped =
         |text: &Vec<u8>| String::from_utf8_lossy(&text[text.len().saturating_sub(300)..]).contains("\"stop\"");
-    until("the last line", async || Some(text.lock().expect("a lock").clone()).filter(has_stopped)).await
+    until("the last line", async || Some(text.lock().clone()).filter(has_stopped)).await
 }
 
 async fn until_error(server: &Server, has_error: bool) {

@@ -6,10 +6,11 @@ use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use regex::Regex;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
@@ -49,7 +50,7 @@ impl Gathered {
             loop {
                 // A pipe that cannot be read is at its end.
                 let len = pipe.read(&mut buffer).unwrap_or(0);
-                let mut bytes = gathered.bytes.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut bytes = gathered.bytes.lock();
                 bytes.0.extend_from_slice(&buffer[..len]);
                 bytes.1 = len == 0;
                 gathered.more.notify_all();
@@ -61,16 +62,16 @@ impl Gathered {
     }
 
     fn take(&self) -> Vec<u8> {
-        self.bytes.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
+        self.bytes.lock().0.clone()
     }
 
     /// Waits until the text so far contains the pattern, or the pipe ends.
     fn wait(&self, pattern: &Regex, timeout: Duration) {
         let deadline = Instant::now() + timeout;
-        let mut bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = self.bytes.lock();
         while !pattern.is_match(&String::from_utf8_lossy(&bytes.0)) && !bytes.1 {
             let Some(left) = deadline.checked_duration_since(Instant::now()) else { return };
-            bytes = self.more.wait_timeout(bytes, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.more.wait_for(&mut bytes, left);
         }
     }
 }

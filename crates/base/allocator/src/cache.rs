@@ -1,5 +1,10 @@
 //! The free blocks that each thread keeps, and their sum.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "this runs inside the allocator, and parking_lot allocates when a thread waits"
+)]
+
 use crate::counted::Counted;
 use crate::{CLASSES, Class, poison};
 use std::alloc::GlobalAlloc;

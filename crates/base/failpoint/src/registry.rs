@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::names::NAMES;
 use crate::terms::{Action, Terms, Value};
@@ -49,7 +50,7 @@ pub struct Points {
 
 /// Locks the registry. Threads wait at enabled failpoints meanwhile.
 pub fn lock() -> MutexGuard<'static, Points> {
-    POINTS.lock().unwrap_or_else(PoisonError::into_inner)
+    POINTS.lock()
 }
 
 impl Points {

@@ -3,6 +3,10 @@
 //!
 //! The process uses the C library's allocator because mimalloc took 1.7 to 2.3 times the memory.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "this runs inside the allocator, and parking_lot allocates when a thread waits"
+)]
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 
 use std::alloc::{GlobalAlloc, Layout};

@@ -2,8 +2,10 @@
 //! writer.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::writer::Now;
 
@@ -25,10 +27,6 @@ pub struct Mark {
 pub struct Marks(Arc<Mutex<VecDeque<Mark>>>);
 
 impl Marks {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Mark>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes a published state. Call it before clients get their responses, so that a write is never later in the
     /// archive than its acknowledgement.
     pub fn note(&self, view: &state::StateView, at: Now) {
@@ -40,7 +38,7 @@ impl Marks {
     }
 
     pub(crate) fn push(&self, mark: Mark) {
-        let mut marks = self.lock();
+        let mut marks = self.0.lock();
         // A repair has replaced data that differed, so the revisions of the earlier marks are wrong.
         if marks.back().is_some_and(|last| last.index == mark.index && last.revision != mark.revision) {
             marks.clear();
@@ -55,7 +53,7 @@ impl Marks {
     }
 
     pub fn newest(&self) -> Option<Mark> {
-        self.lock().back().copied()
+        self.0.lock().back().copied()
     }
 
     /// The age of the oldest mark after `index`; `None` if there is none.
@@ -65,13 +63,13 @@ impl Marks {
 
     /// Up to `count` marks from `index` on.
     pub(crate) fn from(&self, index: u64, count: usize) -> Vec<Mark> {
-        let marks = self.lock();
+        let marks = self.0.lock();
         marks.range(marks.partition_point(|mark| mark.index < index)..).take(count).copied().collect()
     }
 
     /// Forgets the marks before `index`, but never the newest.
     pub(crate) fn forget_before(&self, index: u64) {
-        let mut marks = self.lock();
+        let mut marks = self.0.lock();
         let old = marks.partition_point(|mark| mark.index < index).min(marks.len().saturating_sub(1));
         marks.drain(..old);
     }

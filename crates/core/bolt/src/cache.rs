@@ -5,7 +5,8 @@
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::ids::{IdHasher, mix};
 use crate::page::Page;
@@ -48,7 +49,7 @@ impl Cache {
     fn shard(&self, id: u64) -> MutexGuard<'_, Shard> {
         // must not use the same bits as the hash table in the shard
         let index = ((mix(id) >> 40) % self.shards.len() as u64) as usize;
-        self.shards[index].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[index].lock()
     }
 
     pub(crate) fn get(&self, id: u64) -> Option<Page> {
@@ -82,7 +83,7 @@ impl Cache {
     }
 
     fn shards(&self) -> impl Iterator<Item = MutexGuard<'_, Shard>> {
-        self.shards.iter().map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner))
+        self.shards.iter().map(|shard| shard.lock())
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use disk::Disk;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::check::Report;
 use crate::error::{During, Error, Result};
@@ -196,18 +197,14 @@ impl Db {
 
 impl Shared {
     pub(crate) fn published(&self) -> MutexGuard<'_, Published> {
-        self.published.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn writer(&self) -> MutexGuard<'_, Option<Writer>> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.published.lock()
     }
 
     pub(crate) fn take_writer(&self) -> Result<Writer> {
         if self.options.read_only {
             return Err(Error::ReadOnly);
         }
-        let mut slot = self.writer();
+        let mut slot = self.writer.lock();
         match slot.take() {
             Some(writer) if writer.poisoned => {
                 *slot = Some(writer);
@@ -219,7 +216,7 @@ impl Shared {
     }
 
     pub(crate) fn return_writer(&self, writer: Writer) {
-        *self.writer() = Some(writer);
+        *self.writer.lock() = Some(writer);
     }
 
     /// Only the padding of the meta page changes, so the page is valid whenever the power fails.

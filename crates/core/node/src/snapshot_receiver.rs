@@ -8,11 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use disk::{Disk, File, Open};
 use gotext::human_bytes;
 use integrity::Admission;
+use parking_lot::{Mutex, MutexGuard};
 use wal::aside::Reason;
 use wal::{MemberDir, SnapFiles};
 
@@ -118,7 +119,7 @@ impl ReceivedDbsInner {
 
 impl ReceivedDbs {
     fn lock(&self) -> MutexGuard<'_, ReceivedDbsInner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn next_number(&self) -> u64 {

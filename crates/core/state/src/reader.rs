@@ -1,9 +1,10 @@
 //! Consistent views of the state for any thread.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use mvcc::{Bucket, EntryId, HashRule, View};
+use parking_lot::Mutex;
 use proto::etcdserverpb as pb;
 
 use crate::alarm::Alarms;
@@ -59,10 +60,6 @@ pub struct LocalReader {
     copy: Arc<LocalCopy>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl StateReader {
     pub(crate) fn new(state: PublishedState) -> StateReader {
         StateReader { published: Arc::new(Mutex::new(Published { state: Arc::new(state), copies: Vec::new() })) }
@@ -71,9 +68,9 @@ impl StateReader {
     /// No thread sees the new state before all copies of the old one are gone.
     pub(crate) fn set(&self, state: PublishedState) {
         let next = Arc::new(state);
-        let mut published = lock(&self.published);
+        let mut published = self.published.lock();
         let last = std::mem::replace(&mut published.state, next);
-        published.copies.drain(..).for_each(|copy| *lock(&copy.0) = None);
+        published.copies.drain(..).for_each(|copy| *copy.0.lock() = None);
         // drops the old state outside the lock, because that may free much memory
         drop(published);
         drop(last);
@@ -81,7 +78,7 @@ impl StateReader {
 
     /// The newest published state, in O(1).
     pub fn view(&self) -> StateView {
-        StateView(lock(&self.published).state.clone())
+        StateView(self.published.lock().state.clone())
     }
 
     pub fn local(&self) -> LocalReader {
@@ -91,14 +88,14 @@ impl StateReader {
 
 impl LocalReader {
     pub fn view(&self) -> StateView {
-        if let Some(view) = &*lock(&self.copy.0) {
+        if let Some(view) = &*self.copy.0.lock() {
             return view.clone();
         }
-        let mut published = lock(&self.reader.published);
+        let mut published = self.reader.published.lock();
         let PublishedState { kv, tables, release } = &*published.state;
         let state = PublishedState { kv: kv.snapshot(), tables: tables.clone(), release: *release };
         published.copies.push(self.copy.clone());
-        lock(&self.copy.0).insert(StateView(Arc::new(state))).clone()
+        self.copy.0.lock().insert(StateView(Arc::new(state))).clone()
     }
 }
 

@@ -7,11 +7,12 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::time::Duration;
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 use crate::failure::Action;
@@ -55,7 +56,7 @@ impl FolderStore {
             found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
         };
         let now = self.root.ancestors().find(is_mount_point).unwrap_or(Path::new(""));
-        let mut known = self.mount.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.mount.lock();
         if !now.starts_with(&*known) {
             return Err(StoreError::Unavailable(format!("nothing is mounted at {} any more", known.display())));
         }

@@ -2,13 +2,14 @@
 //! does not end hours of reading.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 /// A store that has never answered gets less time: its address is probably wrong.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,12 +44,6 @@ pub fn for_reading(store: Arc<dyn Store>) -> Arc<dyn Store> {
     Arc::new(Reader { retrying, ahead: Mutex::default() })
 }
 
-impl Reader {
-    fn ahead(&self) -> MutexGuard<'_, Ahead> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Retrying {
     fn call<T>(&self, call: impl Fn(&dyn Store) -> Result<T, StoreError>) -> Result<T, StoreError> {
         let timeout = if self.has_answered.load(Ordering::Relaxed) { TIMEOUT } else { FIRST_TIMEOUT };
@@ -73,7 +68,7 @@ impl Store for Reader {
     }
 
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
-        let begun = self.ahead().reads.remove(name);
+        let begun = self.ahead.lock().reads.remove(name);
         begun.and_then(|read| read.join().ok()).unwrap_or_else(|| self.retrying.call(|store| store.get(name)))
     }
 
@@ -86,7 +81,7 @@ impl Store for Reader {
     }
 
     fn read_ahead(&self, upcoming: &mut dyn Iterator<Item = Listed>) {
-        let (mut ahead, mut upcoming) = (self.ahead(), upcoming.peekable());
+        let (mut ahead, mut upcoming) = (self.ahead.lock(), upcoming.peekable());
         if ahead.reads.len() > ahead.refill_at
             && upcoming.peek().is_some_and(|next| ahead.reads.contains_key(&next.name))
         {
@@ -118,7 +113,7 @@ mod tests {
 
     impl Store for Crowded {
         fn get(&self, name: &str) -> Result<Bytes, StoreError> {
-            self.1.lock().unwrap().push(name.to_owned());
+            self.1.lock().push(name.to_owned());
             self.0.wait();
             Ok(Bytes::from(name.to_owned()))
         }
@@ -144,9 +139,9 @@ mod tests {
             for next in 0..count {
                 reader.read_ahead(&mut (next..count).map(|number| Listed { name: number.to_string(), size_bytes }));
                 assert_eq!(reader.get(&next.to_string()).unwrap(), next.to_string());
-                assert!(store.1.lock().unwrap().len() <= next + at_once);
+                assert!(store.1.lock().len() <= next + at_once);
             }
-            assert_eq!(store.1.lock().unwrap().len(), count);
+            assert_eq!(store.1.lock().len(), count);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Configures the client of each service from variables and from the options of the URL, which take precedence.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -13,6 +13,7 @@ use object_store::{
     BackoffConfig, ClientConfigKey, ClientOptions, CredentialProvider, ObjectStore, RetryConfig,
     StaticCredentialProvider,
 };
+use parking_lot::Mutex;
 
 use crate::Variables;
 use crate::credentials::{self, AwsContainer, GoogleFederation, Renewing};
@@ -96,7 +97,7 @@ impl Clients {
 
     fn update(&self, needs_checksums: bool) -> Client {
         let files = read_files(&self.variables);
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let inputs = Inputs { files, sends_checksums: needs_checksums || current.0.sends_checksums };
         // A file may be half written. The old client serves until it is valid, or the service refuses that client.
         if inputs != current.0

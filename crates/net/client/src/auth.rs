@@ -3,8 +3,7 @@
 //! A client with credentials logs in before its first call, and again when the server rejects the token. Only one login
 //! runs at a time; calls that need its result wait for it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use proto::errors::ClientError;
 use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
@@ -44,16 +43,11 @@ impl Auth {
     }
 
     pub fn current(&self) -> AuthToken {
-        self.lock().clone()
+        self.token.lock().clone()
     }
 
     pub fn replace(&self, token: AuthToken) {
-        *self.lock() = token;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, AuthToken> {
-        // No code panics while it holds this lock.
-        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.token.lock() = token;
     }
 
     /// Whether the server rejected the token and a new one may help. Repeats the same errors as etcd's client library.

@@ -3,10 +3,11 @@
 //! A call waits only while no endpoint is connected.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tonic::transport::{Channel, Endpoint};
@@ -141,7 +142,7 @@ impl Pool {
     }
 
     fn live(&self, endpoint_index: usize) -> Option<Connection> {
-        match &*lock(&self.shared.endpoints[endpoint_index].state) {
+        match &*self.shared.endpoints[endpoint_index].state.lock() {
             ConnectionState::Live { channel, generation } => {
                 Some(Connection { channel: channel.clone(), endpoint_index, generation: *generation })
             }
@@ -153,7 +154,7 @@ impl Pool {
     /// same connection; only the first report has an effect, and later ones leave the new connection alone.
     pub fn report_broken(&self, connection: &Connection) {
         let endpoint = &self.shared.endpoints[connection.endpoint_index];
-        let mut state = lock(&endpoint.state);
+        let mut state = endpoint.state.lock();
         if matches!(&*state, ConnectionState::Live { generation, .. } if *generation == connection.generation) {
             *state = ConnectionState::Connecting;
             endpoint.broken.notify_one();
@@ -162,14 +163,14 @@ impl Pool {
 
     /// The error of the last attempt to connect, if an endpoint is unreachable.
     pub fn last_failure(&self) -> Option<String> {
-        self.shared.endpoints.iter().find_map(|endpoint| match &*lock(&endpoint.state) {
+        self.shared.endpoints.iter().find_map(|endpoint| match &*endpoint.state.lock() {
             ConnectionState::Failed(text) => Some(format!("connection error: desc = \"{text}\"")),
             ConnectionState::Connecting | ConnectionState::Live { .. } => None,
         })
     }
 
     fn start(&self) {
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         if tasks.is_empty() {
             for (index, dialer) in self.dialers.iter().enumerate() {
                 let task = tokio::spawn(keep_connected(self.shared.clone(), index, dialer.clone()));
@@ -181,7 +182,7 @@ impl Pool {
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        for task in lock(&self.tasks).iter() {
+        for task in self.tasks.lock().iter() {
             task.abort();
         }
     }
@@ -195,11 +196,11 @@ async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
             Ok((channel, mut status)) => {
                 let connected_at = Instant::now();
                 generation += 1;
-                *lock(&endpoint.state) = ConnectionState::Live { channel, generation };
+                *endpoint.state.lock() = ConnectionState::Live { channel, generation };
                 shared.changed.notify_waiters();
                 tokio::select! {
                     () = endpoint.broken.notified() => {}
-                    () = status.closed() => *lock(&endpoint.state) = ConnectionState::Connecting,
+                    () = status.closed() => *endpoint.state.lock() = ConnectionState::Connecting,
                 }
                 if connected_at.elapsed() >= STABLE_AFTER {
                     backoff = BACKOFF_MIN;
@@ -207,7 +208,7 @@ async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
                 }
             }
             Err(error) => {
-                *lock(&endpoint.state) = ConnectionState::Failed(dial_text(&dialer.target.address, &error));
+                *endpoint.state.lock() = ConnectionState::Failed(dial_text(&dialer.target.address, &error));
                 shared.changed.notify_waiters();
             }
         }
@@ -241,9 +242,4 @@ fn dialer(name: &str, config: &Config, stream_window: u32) -> Result<Dialer, Err
 /// Returns `None` for zero, which means that there is no value.
 fn nonzero(time: Duration) -> Option<Duration> {
     Some(time).filter(|time| !time.is_zero())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // No code panics while it holds one of these locks.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,10 +1,11 @@
 //! The state of a connection that its calls, its keepalive and the connection limiter share.
 
 use memory_budget::{Account, CallerId, Ledger};
+use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
@@ -138,14 +139,14 @@ impl ConnectionState {
     /// end if the sender is closed.
     pub fn hold_open(&self) -> oneshot::Sender<()> {
         let (held, end) = oneshot::channel();
-        *self.upgraded.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);
+        *self.upgraded.lock() = Some(end);
         self.is_upgraded.store(true, Ordering::Relaxed);
         held
     }
 
     /// Resolves when the upgraded connection has ended, or immediately if there was no upgrade.
     pub async fn upgrade_ended(&self) {
-        let end = self.upgraded.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let end = self.upgraded.lock().take();
         if let Some(end) = end {
             // Nothing is ever sent.
             let _released = end.await;

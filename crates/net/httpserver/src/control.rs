@@ -1,8 +1,8 @@
 //! Pings and shutdown of a connection.
 
 use crate::{ConnectionOptions, ConnectionState};
+use parking_lot::Mutex;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -28,12 +28,12 @@ pub(crate) struct Signals(Mutex<Control>);
 
 impl Signals {
     fn raise(&self, control: Control) {
-        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.lock();
         *current = control.max(*current);
     }
 
     pub fn take(&self) -> Control {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 

@@ -4,10 +4,11 @@
 
 use crate::ConnectionState;
 use memory_budget::CallerId;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -92,10 +93,6 @@ impl ConnectionLimiter {
         Arc::new(ConnectionLimiter { share, files, connections, has_closed, report: Box::new(report) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Connections> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for a listener's next connection. `drained_at` is when its queue was last empty.
     pub async fn next<T>(&self, accept: impl Future<Output = T>, drained_at: &mut Instant) -> T {
         tokio::task::consume_budget().await;
@@ -115,7 +112,7 @@ impl ConnectionLimiter {
     /// Counts a connection that was accepted, and waits until it is within the limit.
     pub async fn admit(self: &Arc<Self>, peer: &Arc<ConnectionState>) -> Slot {
         let slot = {
-            let mut connections = self.lock();
+            let mut connections = self.connections.lock();
             let number = connections.next;
             connections.next += 1;
             let connection = Connection { peer: peer.clone(), admitted_at: None, is_closing: false };
@@ -123,30 +120,34 @@ impl ConnectionLimiter {
             Slot { limiter: self.clone(), number }
         };
         self.make_room(RESERVE).await;
-        self.lock().open.entry(slot.number).and_modify(|connection| connection.admitted_at = Some(Instant::now()));
+        self.connections
+            .lock()
+            .open
+            .entry(slot.number)
+            .and_modify(|connection| connection.admitted_at = Some(Instant::now()));
         slot
     }
 
     /// Whether a new connection would only keep a long queue waiting for the place of another one from its address.
     pub fn refuses(&self, peer: &ConnectionState, drained_at: Instant) -> bool {
         if drained_at.elapsed() < QUEUED_MAX
-            || self.lock().last_evicted_address.as_ref() != Some(peer.account.address())
+            || self.connections.lock().last_evicted_address.as_ref() != Some(peer.account.address())
         {
             return false;
         }
         let limit = self.limit(RESERVE);
-        self.lock().open.len() >= limit
+        self.connections.lock().open.len() >= limit
     }
 
     /// Counts a connection that another listener has accepted. It may use half of the reserve, so it rarely waits.
     pub async fn admit_other(&self) {
-        self.lock().others.iter_mut().for_each(|(others, _)| *others += 1);
+        self.connections.lock().others.iter_mut().for_each(|(others, _)| *others += 1);
         self.make_room(RESERVE / 2).await;
     }
 
     /// Restores the reserve when the server has used some of it.
     async fn keep_reserve(&self) -> Infallible {
-        while self.is_near_limit(&self.lock()) {
+        while self.is_near_limit(&self.connections.lock()) {
             sleep(COUNT_INTERVAL).await;
             self.make_room(RESERVE).await;
         }
@@ -154,7 +155,7 @@ impl ConnectionLimiter {
     }
 
     pub fn peers(&self) -> Vec<Arc<ConnectionState>> {
-        self.lock().open.values().map(|connection| connection.peer.clone()).collect()
+        self.connections.lock().open.values().map(|connection| connection.peer.clone()).collect()
     }
 
     /// Far from the limit, nothing needs to be counted.
@@ -174,11 +175,11 @@ impl ConnectionLimiter {
 
     /// Returns whether there are too many connections.
     fn close_excess(&self, reserve: usize) -> bool {
-        if !self.is_near_limit(&self.lock()) {
+        if !self.is_near_limit(&self.connections.lock()) {
             return false;
         }
         let limit = self.limit(reserve);
-        let mut connections = self.lock();
+        let mut connections = self.connections.lock();
         let excess = connections.open.len().saturating_sub(limit);
         if excess == 0 {
             return false;
@@ -196,12 +197,12 @@ impl ConnectionLimiter {
 
     fn limit(&self, reserve: usize) -> usize {
         let Some((files, count)) = &self.files else { return self.share };
-        if self.lock().others.is_none_or(|(_, at)| at.elapsed() >= COUNT_INTERVAL) {
+        if self.connections.lock().others.is_none_or(|(_, at)| at.elapsed() >= COUNT_INTERVAL) {
             // Without the lock, for which threads would wait. A connection that closes meanwhile counts as another file.
-            let (all, mut connections) = (count(), self.lock());
+            let (all, mut connections) = (count(), self.connections.lock());
             connections.others = all.map(|all| (all.saturating_sub(connections.open.len()), Instant::now()));
         }
-        self.lock().others.map_or(self.share, |(others, _)| files.saturating_sub(others + reserve))
+        self.connections.lock().others.map_or(self.share, |(others, _)| files.saturating_sub(others + reserve))
     }
 }
 
@@ -253,7 +254,7 @@ impl Connections {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.limiter.lock().open.remove(&self.number);
+        self.limiter.connections.lock().open.remove(&self.number);
         self.limiter.has_closed.notify_waiters();
     }
 }
@@ -332,7 +333,7 @@ mod tests {
         for _ in 0..120 {
             connect(&limiter, 1, true, &open).await;
         }
-        assert_eq!((limiter.lock().open.len(), open.load(SeqCst)), (100, 110));
+        assert_eq!((limiter.connections.lock().open.len(), open.load(SeqCst)), (100, 110));
 
         let mut others = Vec::new();
         for _ in 0..RESERVE {
@@ -342,6 +343,6 @@ mod tests {
         }
         others.push(Descriptor::of(&open));
         assert!(timeout(8 * AGE_MIN, limiter.keep_reserve()).await.is_err());
-        assert_eq!((limiter.lock().open.len(), open.load(SeqCst)), (100 - others.len(), 110));
+        assert_eq!((limiter.connections.lock().open.len(), open.load(SeqCst)), (100 - others.len(), 110));
     }
 }

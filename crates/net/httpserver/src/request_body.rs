@@ -4,9 +4,10 @@ use crate::wakeups::SlotWaker;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 /// The client has cancelled the request, or the connection is broken.
@@ -31,7 +32,7 @@ impl IncomingBody {
 impl Drop for IncomingBody {
     fn drop(&mut self) {
         if let Some(rest) = &self.rest {
-            let mut state = rest.lock();
+            let mut state = rest.state.lock();
             state.is_dropped = true;
             let unread = state.parts.drain(..).map(|part| part.len()).sum::<usize>();
             state.consumed += unread;
@@ -52,7 +53,7 @@ impl Body for IncomingBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.first.is_empty() && self.rest.as_ref().is_none_or(|rest| rest.lock().is_read())
+        self.first.is_empty() && self.rest.as_ref().is_none_or(|rest| rest.state.lock().is_read())
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -92,12 +93,8 @@ impl BodyChannel {
         Arc::new(BodyChannel { state: Mutex::default(), call })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BodyBuffer> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn update(&self, update: impl FnOnce(&mut BodyBuffer)) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         update(&mut state);
         let reader = state.reader.take();
         drop(state);
@@ -127,11 +124,11 @@ impl BodyChannel {
 
     /// The number of bytes read since the previous call.
     pub fn take_consumed(&self) -> usize {
-        std::mem::take(&mut self.lock().consumed)
+        std::mem::take(&mut self.state.lock().consumed)
     }
 
     fn poll_frame(&self, context: &Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Cancelled>>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(part) = state.parts.pop_front() {
             state.consumed += part.len();
             let is_empty = state.parts.is_empty();

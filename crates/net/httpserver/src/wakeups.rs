@@ -1,7 +1,8 @@
 //! Wakes the calls of a connection. The task of the connection polls them all, each only if it was woken.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
 /// The calls of one connection that were woken.
@@ -17,12 +18,8 @@ struct WakeQueue {
 }
 
 impl Wakeups {
-    fn lock(&self) -> MutexGuard<'_, WakeQueue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn wake(&self, slot: usize) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.woken.push(slot);
         let task = if state.is_running { None } else { state.task.clone() };
         drop(state);
@@ -33,7 +30,7 @@ impl Wakeups {
 
     /// Marks the task as running.
     pub fn begin(&self, context: &Context<'_>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.is_running = true;
         if !state.task.as_ref().is_some_and(|task| task.will_wake(context.waker())) {
             state.task = Some(context.waker().clone());
@@ -42,12 +39,12 @@ impl Wakeups {
 
     /// Moves the numbers of the woken calls to `woken`, which is empty.
     pub fn take(&self, woken: &mut Vec<usize>) {
-        std::mem::swap(&mut self.lock().woken, woken);
+        std::mem::swap(&mut self.0.lock().woken, woken);
     }
 
     /// Marks the task as parked. Returns false if a call was woken in the meantime.
     pub fn try_park(&self) -> bool {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.is_running = !state.woken.is_empty();
         !state.is_running
     }

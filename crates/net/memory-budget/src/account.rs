@@ -4,9 +4,10 @@ use crate::book::{Book, Kind};
 use crate::rule::Need;
 use crate::{CallerId, Ledger, SMALL_BYTES};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
@@ -91,7 +92,7 @@ impl Account {
     }
 
     pub fn caller(&self) -> CallerId {
-        self.0.caller.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.caller.lock().clone()
     }
 
     /// Whether a user or a certificate has identified the connection.
@@ -105,7 +106,7 @@ impl Account {
         if matches!(caller, CallerId::Address(_) | CallerId::Local) {
             return;
         }
-        let mut current = self.0.caller.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.caller.lock();
         let names = self.0.names.load(Relaxed);
         if names <= NAMES_MAX && *current != *caller {
             let owner = if names < NAMES_MAX { caller } else { self.address() };

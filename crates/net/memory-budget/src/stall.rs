@@ -2,7 +2,8 @@
 
 use crate::{Account, Claim};
 use futures_util::task::AtomicWaker;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 
@@ -14,14 +15,14 @@ pub(crate) struct Signal {
 
 impl Signal {
     pub fn raise(&self, claim: Claim) {
-        let mut current = self.claim.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.claim.lock();
         *current = current.max(Some(claim));
         drop(current);
         self.waker.wake();
     }
 
     fn take(&self) -> Option<Claim> {
-        self.claim.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.claim.lock().take()
     }
 }
 

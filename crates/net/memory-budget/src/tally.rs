@@ -1,8 +1,9 @@
 //! How many of something each caller has.
 
 use crate::CallerId;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Clones share their numbers.
 #[derive(Clone, Default)]
@@ -17,7 +18,7 @@ pub struct Count {
 
 impl Tally {
     fn lock(&self) -> MutexGuard<'_, HashMap<CallerId, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// A count of zero.

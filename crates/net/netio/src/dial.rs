@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use gotext::{io_error_text, strip_port};
+use parking_lot::Mutex;
 use rustix::net::sockopt;
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::sync::watch;
@@ -149,17 +150,13 @@ struct InFlightLookup {
 
 impl Drop for InFlightLookup {
     fn drop(&mut self) {
-        self.lookups.lock().remove(&self.authority);
+        self.lookups.in_flight.lock().remove(&self.authority);
     }
 }
 
 impl Lookups {
     const fn new(resolver: fn(&str) -> io::Result<Vec<SocketAddr>>) -> Lookups {
         Lookups { resolver, in_flight: Mutex::new(BTreeMap::new()) }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, LookupReceiver>> {
-        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the addresses of `host:port`.
@@ -175,7 +172,7 @@ impl Lookups {
 
     /// Joins the current lookup of a name, or starts one.
     fn join(&'static self, authority: &str) -> LookupReceiver {
-        let mut in_flight = self.lock();
+        let mut in_flight = self.in_flight.lock();
         if let Some(receiver) = in_flight.get(authority) {
             return receiver.clone();
         }
@@ -214,13 +211,13 @@ mod tests {
         });
         let waiting: Vec<LookupReceiver> = (0..1000).map(|_| LOOKUPS.join("hangs:1")).collect();
         assert_eq!(LOOKUPS.resolve("other:1").await.unwrap().len(), 1);
-        assert_eq!(LOOKUPS.lock().len(), 1);
+        assert_eq!(LOOKUPS.in_flight.lock().len(), 1);
         END.wait();
         for mut receiver in waiting {
             assert!(receiver.wait_for(Option::is_some).await.is_ok());
         }
         assert_eq!(HANGING.load(Ordering::Relaxed), 1);
-        assert_eq!(LOOKUPS.lock().len(), 0);
+        assert_eq!(LOOKUPS.in_flight.lock().len(), 0);
     }
 
     /// A listener with a full backlog, so that further connections get no response.

@@ -5,10 +5,11 @@
 //! cluster that comes back serves the first connection.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 
 /// The timeout for connecting to an endpoint.
@@ -102,7 +103,7 @@ impl LoadBalancer {
         let rank = |backend: &Backend| (backend.inactive.load(Ordering::Relaxed), backend.endpoint.priority);
         let ranks: Vec<(bool, u16)> = self.backends.iter().map(rank).collect();
         let Some(best) = ranks.iter().min() else { return Vec::new() };
-        let mut credits = self.credits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut credits = self.credits.lock();
         let mut all_shares = 0;
         for at in (0..ranks.len()).filter(|at| ranks[*at] == *best) {
             let shares = (i64::from(self.backends[at].endpoint.weight) * SHARES_PER_WEIGHT).max(1);

@@ -1,8 +1,10 @@
 //! A resolver for a process that runs for long. It follows changes of the hosts file and of `resolv.conf`, as glibc does.
 
 use std::os::unix::fs::MetadataExt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::stub_resolver::{HOSTS, LookupError, RESOLV_CONF, StubResolver};
 
@@ -27,7 +29,7 @@ impl SystemResolver {
     }
 
     pub fn current(&self) -> Arc<StubResolver> {
-        let mut loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut loaded = self.0.lock();
         if loaded.looked_at.elapsed() >= LOOK_INTERVAL {
             loaded.looked_at = Instant::now();
             let stamps = stamps();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::http_client::HttpClient;
@@ -113,7 +114,7 @@ impl ReverseProxy {
     /// Replaces the client URLs of the members. Their order is random, so that not every proxy prefers the same member.
     /// Members that are unavailable remain so. Invalid URLs are logged and ignored.
     pub fn set_endpoints(&self, urls: &[String]) {
-        let mut endpoints = lock(&self.shared.endpoints);
+        let mut endpoints = self.shared.endpoints.lock();
         let mut new = Vec::new();
         for url in urls {
             match url.parse::<Uri>() {
@@ -136,19 +137,19 @@ impl ReverseProxy {
     }
 
     pub fn metrics(&self) -> ProxyMetrics {
-        lock(&self.shared.metrics).clone()
+        self.shared.metrics.lock().clone()
     }
 
     fn available(&self) -> Vec<Endpoint> {
         let now = Instant::now();
-        let endpoints = lock(&self.shared.endpoints);
+        let endpoints = self.shared.endpoints.lock();
         endpoints.iter().filter(|one| one.unavailable_until.is_none_or(|until| until <= now)).cloned().collect()
     }
 
     fn mark_unavailable(&self, failed: &Endpoint, why: &str) {
         let until = Instant::now() + self.shared.failure_wait;
         tracing::warn!(endpoint = failed.address, error = why, "failed to direct request; marked endpoint unavailable");
-        let mut endpoints = lock(&self.shared.endpoints);
+        let mut endpoints = self.shared.endpoints.lock();
         let same = endpoints.iter_mut().find(|endpoint| endpoint.address == failed.address);
         same.into_iter().for_each(|endpoint| endpoint.unavailable_until = Some(until));
     }
@@ -185,7 +186,7 @@ impl ReverseProxy {
             match self.shared.client.send(request).await {
                 Ok(response) => {
                     self.count(|metrics| &mut metrics.handled, (method, response.status().as_u16()));
-                    lock(&self.shared.metrics).latencies.entry(method).or_default().observe(began.elapsed());
+                    self.shared.metrics.lock().latencies.entry(method).or_default().observe(began.elapsed());
                     let (mut head, body) = response.into_parts();
                     remove_hop_by_hop(&mut head.headers);
                     return Response::from_parts(head, body.boxed_unsync());
@@ -205,7 +206,7 @@ impl ReverseProxy {
     }
 
     fn count<K: Ord>(&self, family: impl FnOnce(&mut ProxyMetrics) -> &mut BTreeMap<K, u64>, labels: K) {
-        *family(&mut lock(&self.shared.metrics)).entry(labels).or_default() += 1;
+        *family(&mut self.shared.metrics.lock()).entry(labels).or_default() += 1;
     }
 }
 
@@ -215,10 +216,6 @@ impl LatencyHistogram {
         self.counts[LATENCY_BOUNDS.partition_point(|bound| *bound < secs)] += 1;
         self.sum_secs += secs;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn method_label(method: &Method) -> &'static str {

@@ -6,10 +6,11 @@ use super::describe::{Body, Description, Rpc};
 use super::top::Cost;
 use access::{CallerId, Credentials};
 use audit::{Event, KeyAccess, Kind, Level, Outcome};
+use parking_lot::{Mutex, MutexGuard};
 use proto::errors::ClientError;
 use std::borrow::Cow;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use telemetry::metrics::CODES;
 use tonic::{Code, Status};
@@ -85,7 +86,7 @@ impl Observed {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let Origin { credentials, address, .. } = &self.origin;
         // The entry that issues the token may have been applied only after the call began.
         if credentials.has_token() && user_of(&state.caller).is_none() {

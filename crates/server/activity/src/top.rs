@@ -5,14 +5,15 @@
 
 use access::CallerId;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use proto::quoratepb::{Load, SlowRequest, TopResponse};
 use std::borrow::Borrow;
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The seconds in a report, of which the last is still in progress.
@@ -140,7 +141,7 @@ impl Top {
 
     pub fn add_table(&self) -> Arc<Table> {
         let table = Arc::<Table>::default();
-        lock(&self.tables).push(table.clone());
+        self.tables.lock().push(table.clone());
         table
     }
 
@@ -156,7 +157,7 @@ impl Top {
     /// Adds a cost to a thread's table. `key` is the first one of the request.
     pub fn add(&self, table: &Table, now: Instant, names: (&CallerId, &'static str, Option<&[u8]>), cost: &Cost) {
         let ((caller, method, key), number) = (names, self.millis(now) / 1000);
-        let second = &mut lock(&table.0)[(number % SECONDS) as usize];
+        let second = &mut table.0.lock()[(number % SECONDS) as usize];
         if second.number != number {
             *second = Second { number, ..Second::default() };
         }
@@ -172,7 +173,7 @@ impl Top {
         let cut = |key: &[u8]| Bytes::copy_from_slice(&key[..key.len().min(KEY_BYTES_MAX)]);
         (request.key, request.range_end) = (cut(&request.key), cut(&request.range_end));
         request.time_ms = super::unix_nanos() / 1_000_000;
-        let mut requests = lock(&self.slow_requests);
+        let mut requests = self.slow_requests.lock();
         requests.truncate(SLOW_REQUESTS_MAX - 1);
         requests.push_front(request);
     }
@@ -181,18 +182,18 @@ impl Top {
     pub fn report(&self, now: Instant, limit: usize) -> TopResponse {
         let millis = self.millis(now);
         let since = {
-            let mut since = lock(&self.since_millis);
+            let mut since = self.since_millis.lock();
             if self.collect_until_millis.fetch_max(millis + COLLECT_MILLIS, Ordering::Relaxed) <= millis {
                 *since = millis;
             }
             (*since).max((millis / 1000).saturating_sub(SECONDS - 1) * 1000)
         };
         let mut sum = Second::default();
-        let tables = lock(&self.tables).clone();
+        let tables = self.tables.lock().clone();
         // In the order of time, so that the last address of a caller remains.
         for (number, table) in (since / 1000..=millis / 1000).flat_map(|number| tables.iter().map(move |t| (number, t)))
         {
-            let second = &lock(&table.0)[(number % SECONDS) as usize];
+            let second = &table.0.lock()[(number % SECONDS) as usize];
             if second.number == number {
                 sum.total.add(&second.total);
                 sum.callers.merge(&second.callers);
@@ -205,7 +206,7 @@ impl Top {
             callers: sum.callers.heaviest(limit, |caller| caller.to_string().into()),
             prefixes: sum.prefixes.heaviest(limit, Bytes::from),
             methods: sum.methods.heaviest(limit, Bytes::from),
-            slow_requests: lock(&self.slow_requests).iter().take(limit).cloned().collect(),
+            slow_requests: self.slow_requests.lock().iter().take(limit).cloned().collect(),
             total: Some(sum.total.row(Bytes::new())),
             ..TopResponse::default()
         }
@@ -217,10 +218,6 @@ fn prefix_of(key: &[u8]) -> &[u8] {
     let key = &key[..key.len().min(KEY_BYTES_MAX)];
     let slashes = key.iter().enumerate().filter(|(_, byte)| **byte == b'/');
     slashes.take(if key.starts_with(b"/") { 3 } else { 2 }).last().map_or(key, |(at, _)| &key[..=at])
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! A job queue that serves names in turn: a flood of jobs under one name delays only that name.
 
+use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 /// Jobs by the name they are for.
 pub struct FairQueue<T> {
@@ -32,14 +32,10 @@ impl<T> FairQueue<T> {
         FairQueue { state: Mutex::new(state), changed: Condvar::new(), max }
     }
 
-    fn lock(&self) -> MutexGuard<'_, PendingJobs<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a job. If the queue is full, it displaces the newest job of the name with the most jobs, provided that
     /// `name` has fewer. The displaced job is returned, so that the caller can reply to it.
     pub fn put(&self, name: &str, job: T) -> Result<Option<T>, Refused> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.closed {
             return Err(Refused::Closed);
         }
@@ -61,7 +57,7 @@ impl<T> FairQueue<T> {
 
     /// Waits for the next job; `None` once the queue is closed.
     pub fn next(&self) -> Option<T> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
             if state.closed {
                 return None;
@@ -69,19 +65,19 @@ impl<T> FairQueue<T> {
             if let Some(job) = state.take() {
                 return Some(job);
             }
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
     }
 
     /// The next job, if there is one.
     #[cfg(test)]
     pub fn try_next(&self) -> Option<T> {
-        self.lock().take()
+        self.state.lock().take()
     }
 
     /// Drops all jobs and rejects new ones.
     pub fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         (state.closed, state.count) = (true, 0);
         state.order.clear();
         let jobs = std::mem::take(&mut state.jobs);

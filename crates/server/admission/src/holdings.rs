@@ -3,9 +3,9 @@
 use crate::Overload;
 use fnv::FnvHashMap;
 use memory_budget::{Account, CallerId, Charge, Count, Tally};
+use parking_lot::Mutex;
 use proto::quoratepb::Holding;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -101,14 +101,10 @@ struct Lease {
 pub struct PendingGrant<'a>(&'a LeaseOwners, i64);
 
 impl LeaseOwners {
-    fn lock(&self) -> MutexGuard<'_, FnvHashMap<i64, Lease>> {
-        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// `None` if the caller has `max` others.
     pub fn begin_grant(&self, id: i64, caller: &CallerId, max: usize) -> Option<PendingGrant<'_>> {
         self.forget_undecided();
-        if let std::collections::hash_map::Entry::Vacant(place) = self.lock().entry(id) {
+        if let std::collections::hash_map::Entry::Vacant(place) = self.leases.lock().entry(id) {
             let mut count = self.tally.count(caller);
             count.try_set(1, max).then(|| place.insert(Lease { is_granted: false, _count: count }))?;
         }
@@ -116,30 +112,30 @@ impl LeaseOwners {
     }
 
     fn forget_undecided(&self) {
-        let mut undecided = self.undecided.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut undecided = self.undecided.lock();
         while let Some((id, _)) = undecided.pop_front_if(|(_, since)| since.elapsed() >= UNDECIDED_TIME) {
             self.forget_unless_granted(id);
         }
     }
 
     fn forget_unless_granted(&self, id: i64) {
-        let mut leases = self.lock();
+        let mut leases = self.leases.lock();
         if leases.get(&id).is_some_and(|lease| !lease.is_granted) {
             leases.remove(&id);
         }
     }
 
     pub fn note_grant(&self, id: i64) {
-        self.lock().entry(id).and_modify(|lease| lease.is_granted = true);
+        self.leases.lock().entry(id).and_modify(|lease| lease.is_granted = true);
     }
 
     pub fn note_revocation(&self, id: i64) {
-        self.lock().remove(&id);
+        self.leases.lock().remove(&id);
     }
 
     /// Forgets the leases that are gone, after a snapshot was installed.
     pub fn retain(&self, exists: impl Fn(i64) -> bool) {
-        self.lock().retain(|id, lease| !lease.is_granted || exists(*id));
+        self.leases.lock().retain(|id, lease| !lease.is_granted || exists(*id));
     }
 }
 
@@ -153,7 +149,7 @@ impl PendingGrant<'_> {
 
 impl Drop for PendingGrant<'_> {
     fn drop(&mut self) {
-        self.0.undecided.lock().unwrap_or_else(PoisonError::into_inner).push_back((self.1, Instant::now()));
+        self.0.undecided.lock().push_back((self.1, Instant::now()));
     }
 }
 

@@ -4,8 +4,9 @@ use super::request::Cost;
 use super::semaphore::{Capacity, FairSemaphore};
 pub use super::values::Limit;
 use memory_budget::CallerId;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -91,35 +92,31 @@ impl Limiter {
         })
     }
 
-    fn buckets(&self) -> MutexGuard<'_, Buckets> {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn queue(&self, cost: Cost) -> &FairSemaphore {
         if cost.writes > 0 { &self.write_queue } else { &self.read_queue }
     }
 
     /// Counts a request if the rates allow it now and no other waits.
     pub fn try_pass(&self, cost: Cost, now: Instant) -> bool {
-        self.queue(cost).used() == 0 && self.buckets().try_take(cost, now).is_ok()
+        self.queue(cost).used() == 0 && self.buckets.lock().try_take(cost, now).is_ok()
     }
 
     /// Waits until the rates allow a request, and counts it. Cancel-safe.
     pub async fn pass(&self, caller: &CallerId, cost: Cost) {
         let _first = self.queue(cost).acquire(caller, 1).await;
         loop {
-            let Err(wait) = self.buckets().try_take(cost, Instant::now()) else { return };
+            let Err(wait) = self.buckets.lock().try_take(cost, Instant::now()) else { return };
             tokio::time::sleep(wait + Duration::from_micros(1)).await;
         }
     }
 
     /// Counts the bytes of a response, once they are known.
     pub fn count_read(&self, bytes: usize, now: Instant) {
-        self.buckets().read_bytes.take(bytes as u64, now);
+        self.buckets.lock().read_bytes.take(bytes as u64, now);
     }
 
     fn is_full(&self, now: Instant) -> bool {
-        let Buckets { reads, read_bytes, writes, written_bytes } = &*self.buckets();
+        let Buckets { reads, read_bytes, writes, written_bytes } = &*self.buckets.lock();
         [reads, read_bytes, writes, written_bytes].iter().all(|bucket| bucket.until_full(now).is_zero())
     }
 }
@@ -142,7 +139,7 @@ impl PerCaller {
     }
 
     pub fn of(&self, caller: &CallerId, now: Instant) -> Arc<Limiter> {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.lock();
         if table.limiters.len() >= table.sweep_len {
             table.limiters.retain(|_, limiter| Arc::strong_count(limiter) > 1 || !limiter.is_full(now));
             table.sweep_len = SWEEP_LEN_MIN.max(2 * table.limiters.len());
@@ -174,7 +171,7 @@ mod tests {
         let start = Instant::now();
         assert!(limiter.try_pass(READ, start));
         limiter.count_read(5000, start);
-        assert_eq!(limiter.buckets().try_take(READ, start), Err(Duration::from_secs(4)));
+        assert_eq!(limiter.buckets.lock().try_take(READ, start), Err(Duration::from_secs(4)));
         assert!(
             limiter.try_pass(Cost::ONE_WRITE, start) && limiter.try_pass(READ, start + Duration::from_millis(4001))
         );
@@ -189,7 +186,7 @@ mod tests {
         for number in 0..10 * SWEEP_LEN_MIN {
             callers.of(&CallerId::User(number.to_string().into()), start);
         }
-        assert!(callers.table.lock().unwrap().limiters.len() <= SWEEP_LEN_MIN);
+        assert!(callers.table.lock().limiters.len() <= SWEEP_LEN_MIN);
         assert!(!busy().try_pass(READ, start));
     }
 }

@@ -1,8 +1,9 @@
 //! A semaphore that serves callers in turn, and the requests of one caller in their order.
 
 use memory_budget::CallerId;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// How much can be held at a time.
@@ -72,7 +73,7 @@ impl FairSemaphore {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The amount that all callers hold.

@@ -1,10 +1,10 @@
 //! Who has met a limit lately, for the diagnosis.
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use proto::quoratepb::Shortage;
 pub use proto::quoratepb::shortage::Cause;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);
@@ -17,7 +17,7 @@ pub struct Shortages(Mutex<BTreeMap<Cause, Vec<(Bytes, Instant)>>>);
 impl Shortages {
     pub fn note(&self, cause: Cause, name: impl AsRef<[u8]>) {
         // A flood of refusals must not make threads wait for each other. The next one will be noted.
-        let Ok(mut causes) = self.0.try_lock() else { return };
+        let Some(mut causes) = self.0.try_lock() else { return };
         let names = causes.entry(cause).or_default();
         names.retain(|(known, _)| known != name.as_ref());
         names.truncate(NAMES_MAX - 1);
@@ -25,7 +25,7 @@ impl Shortages {
     }
 
     pub fn recent(&self) -> Vec<Shortage> {
-        let causes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let causes = self.0.lock();
         let all = causes.iter().flat_map(|(cause, names)| names.iter().map(|(name, at)| (*cause as i32, name, at)));
         let recent = all.filter(|(_, _, at)| at.elapsed() < REMEMBERED_FOR);
         recent.map(|(cause, name, _)| Shortage { cause, name: name.clone() }).collect()

@@ -1,8 +1,8 @@
 //! Limits how fast snapshots are read while clients write. At full speed, a snapshot keeps the disk and a processor so
 //! busy that syncs of the log take several times as long.
 
+use parking_lot::Mutex;
 use std::num::NonZeroU64;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long after an applied entry another one is expected.
@@ -35,7 +35,7 @@ impl SnapshotPace {
     /// is idle then, or needs this snapshot for its quorum.
     pub fn pause(&self, bytes: usize, applied: u64, now: Instant) -> Duration {
         let Some(rate) = self.bytes_per_second else { return Duration::ZERO };
-        let mut schedule = self.schedule.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut schedule = self.schedule.lock();
         if std::mem::replace(&mut schedule.applied, applied) != applied {
             schedule.changed_at = Some(now);
         }

@@ -2,9 +2,9 @@
 //! password, and include the stored hash, so that a changed password no longer matches.
 
 use super::random::Random;
+use parking_lot::Mutex;
 use ring::hmac;
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The size of each of the two generations.
 const GENERATION_MAX: usize = 2048;
@@ -25,10 +25,6 @@ impl PasswordCache {
         PasswordCache { key: hmac::Key::new(hmac::HMAC_SHA256, &secret), generations: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, [HashSet<Mark>; 2]> {
-        self.generations.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The mark of a password for a user with this stored hash.
     pub fn mark(&self, user: &str, stored: &[u8], password: &str) -> Mark {
         let mut context = hmac::Context::with_key(&self.key);
@@ -42,11 +38,11 @@ impl PasswordCache {
     }
 
     pub fn contains(&self, mark: &Mark) -> bool {
-        self.lock().iter().any(|generation| generation.contains(mark))
+        self.generations.lock().iter().any(|generation| generation.contains(mark))
     }
 
     pub fn insert(&self, mark: Mark) {
-        let mut generations = self.lock();
+        let mut generations = self.generations.lock();
         if generations[0].len() >= GENERATION_MAX {
             generations.swap(0, 1);
             generations[0].clear();
@@ -77,7 +73,7 @@ mod tests {
         assert!(verified.contains(&mark));
         for number in 0..5 * GENERATION_MAX {
             verified.insert(verified.mark("eve", b"hash", &number.to_string()));
-            let generations = verified.lock();
+            let generations = verified.generations.lock();
             assert!(generations.iter().all(|generation| generation.len() <= GENERATION_MAX));
         }
         assert!(!verified.contains(&mark), "the oldest are dropped");

@@ -1,10 +1,10 @@
 //! Unpredictable random numbers for salts, keys and tokens.
 
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
-use std::sync::{Mutex, PoisonError};
 
 /// A generator seeded by the system.
 pub struct Random(Mutex<StdRng>);
@@ -19,7 +19,7 @@ impl Random {
 
     pub fn bytes<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(&mut bytes);
+        self.0.lock().fill_bytes(&mut bytes);
         bytes
     }
 

@@ -2,8 +2,8 @@
 //! each member remembers when a user was deleted or got another password, and rejects older tokens. Changes that this
 //! member has not seen, since it started later or received a snapshot, count as having happened at that moment.
 
+use parking_lot::RwLock;
 use std::collections::HashMap;
-use std::sync::{PoisonError, RwLock};
 
 /// Beyond this number of users a revocation applies to all of them.
 const USERS_MAX: usize = 10_000;
@@ -24,13 +24,13 @@ impl Revocations {
 
     /// The lowest revision at which this user's tokens are valid.
     pub fn of(&self, user: &str) -> u64 {
-        let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.read();
         known.of_users.get(user).copied().unwrap_or(0).max(known.of_all)
     }
 
     /// Revokes this user's tokens from before `revision`.
     pub fn raise(&self, user: &str, revision: u64) {
-        let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.write();
         if known.of_users.len() >= USERS_MAX {
             known.of_all = known.of_all.max(revision);
             known.of_users.clear();
@@ -40,7 +40,7 @@ impl Revocations {
 
     /// Revokes all tokens from before `revision`.
     pub fn raise_all(&self, revision: u64) {
-        let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.write();
         *known = Known { of_all: revision, of_users: HashMap::new() };
     }
 }

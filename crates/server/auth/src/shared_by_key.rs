@@ -1,9 +1,10 @@
 //! Values that exist only while somebody uses them, and that all users of one key share.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Each value with the number of its users.
 pub(crate) struct SharedByKey<K, V>(Mutex<HashMap<K, (usize, Arc<V>)>>);
@@ -39,7 +40,7 @@ impl<K: Hash + Eq, V> SharedByKey<K, V> {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<K, (usize, Arc<V>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

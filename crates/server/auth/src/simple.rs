@@ -3,10 +3,11 @@
 //! cluster version is 3.4. Each member keeps a token for a time after its last use there.
 
 use super::random::Random;
+use parking_lot::{RwLock, RwLockWriteGuard};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 /// More than there are usually concurrent lookups, and few enough to walk.
@@ -86,7 +87,7 @@ impl SimpleTokens {
     pub fn user_of(&self, token: &str) -> Option<Arc<str>> {
         let (letters, named) = parts(token)?;
         let now = self.now();
-        let shard = self.shard(letters).read().unwrap_or_else(PoisonError::into_inner);
+        let shard = self.shard(letters).read();
         let entry = shard.tokens.get(letters)?;
         let is_named = named == entry.named || named.checked_sub(1) == Some(entry.named);
         if !is_named || entry.deadline.load(Ordering::Relaxed) <= now {
@@ -121,7 +122,7 @@ impl SimpleTokens {
 
     #[cfg(test)]
     fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.read().expect("unpoisoned").tokens.len()).sum()
+        self.shards.iter().map(|shard| shard.read().tokens.len()).sum()
     }
 }
 
@@ -136,7 +137,7 @@ fn letter(number: u8) -> u8 {
 }
 
 fn write(shard: &RwLock<Shard>) -> RwLockWriteGuard<'_, Shard> {
-    shard.write().unwrap_or_else(PoisonError::into_inner)
+    shard.write()
 }
 
 #[cfg(test)]

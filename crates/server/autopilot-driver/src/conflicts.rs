@@ -4,9 +4,7 @@ use crate::AutopilotDriver;
 use autopilot::comparison::Standing;
 use datadir::joining::PeerCall;
 use datadir::joining::addresses::OtherCluster;
-use datadir::joining::strangers::Strangers;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{MutexGuard, PoisonError};
 use telemetry::logging;
 
 impl AutopilotDriver {
@@ -60,13 +58,14 @@ impl AutopilotDriver {
 
     pub fn note_unknown_caller(&self, request: peer::StreamRequest<'_>) {
         let peer::StreamRequest { cluster_id, from, to, urls } = request;
-        self.strangers().note(PeerCall { cluster_id, from, to }, urls, self.started_at.elapsed());
+        self.strangers.lock().note(PeerCall { cluster_id, from, to }, urls, self.started_at.elapsed());
     }
 
     pub(crate) fn publish_strangers(&self) {
         let own = self.member.identity;
         let is_leader = self.member.published.status.get().leader == own.member_id;
-        let found = self.strangers().describe(own.cluster_id, is_leader, self.started_at.elapsed()).unwrap_or_default();
+        let found =
+            self.strangers.lock().describe(own.cluster_id, is_leader, self.started_at.elapsed()).unwrap_or_default();
         if self.conflicts.borrow().strangers == found {
             return;
         }
@@ -74,10 +73,6 @@ impl AutopilotDriver {
         if !found.is_empty() {
             report("another cluster expects one of its members at this address", found);
         }
-    }
-
-    fn strangers(&self) -> MutexGuard<'_, Strangers> {
-        self.strangers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn note_membership(&self, standing: Standing, difference: Option<String>) {

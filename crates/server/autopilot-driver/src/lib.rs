@@ -16,6 +16,7 @@ use futures_util::future::{join_all, select_ok};
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::{Event, SettingsReader};
+use parking_lot::{Mutex, MutexGuard};
 use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{ConflictFacts, SizeFacts};
@@ -25,7 +26,7 @@ use runtime::latest::Latest;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use telemetry::metrics::AutopilotScrape;
 use tokio::runtime::Handle;
@@ -253,7 +254,7 @@ impl AutopilotDriver {
 
     /// Views are taken under this lock, so that the reader gets them in order.
     fn settings(&self) -> MutexGuard<'_, SettingsReader> {
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.settings.lock()
     }
 
     pub fn scrape(&self) -> AutopilotScrape {

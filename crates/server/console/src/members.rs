@@ -4,11 +4,12 @@ use super::Caller;
 use client::Client;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use config::{Config, host_name};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 use state::members::Member;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
@@ -89,7 +90,7 @@ impl Members {
             connection = client.connection() => connection,
             failure = failed => {
                 // A new client connects at once, while this one would wait longer after each failure.
-                lock(&self.clients).remove(url);
+                self.clients.lock().remove(url);
                 return Err(Status::unavailable(failure));
             }
         };
@@ -103,7 +104,7 @@ impl Members {
     }
 
     fn client(&self, url: &str) -> Result<Client, Status> {
-        let mut clients = lock(&self.clients);
+        let mut clients = self.clients.lock();
         if let Some(client) = clients.get(url) {
             return Ok(client.clone());
         }
@@ -114,14 +115,10 @@ impl Members {
         let (clients, url) = (self.clients.clone(), url.to_owned());
         tokio::spawn(async move {
             tokio::time::sleep(CONNECTION_AGE_MAX).await;
-            lock(&clients).remove(&url);
+            clients.lock().remove(&url);
         });
         Ok(client)
     }
-}
-
-fn lock(clients: &Clients) -> MutexGuard<'_, HashMap<String, Client>> {
-    clients.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A token is sent without TLS only to a member that has no URL with it.

@@ -8,13 +8,13 @@ use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use base64::Engine;
 use futures_util::{StreamExt, stream};
 use member::failure::status;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tonic::Status;
 use web::gateway::Responses;
@@ -41,13 +41,13 @@ struct Ticket {
 
 impl Tickets {
     fn add(&self, ticket: Ticket) {
-        let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tickets = self.0.lock();
         tickets.truncate(TICKETS_MAX - 1);
         tickets.push_front(ticket);
     }
 
     fn redeem(&self, query: &str, now: Instant) -> Option<Ticket> {
-        let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tickets = self.0.lock();
         tickets.retain(|ticket| now.duration_since(ticket.issued) < TICKET_AGE_MAX);
         let index = tickets.iter().position(|ticket| ticket.query == query)?;
         tickets.remove(index)

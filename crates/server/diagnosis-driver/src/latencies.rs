@@ -3,8 +3,9 @@
 use config::Config;
 use diagnosis::latency::{Latency, RequestCounts};
 use member::context::MemberContext;
+use parking_lot::Mutex;
 use proto::quoratepb::LatencyFacts;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use telemetry::metrics::{Metrics, Op};
 
 /// etcd's alert `etcdGRPCRequestsSlow` names 150 ms, but interpolates in a bucket that begins here.
@@ -33,12 +34,12 @@ impl Latencies {
 
     pub fn sample(&self) {
         let counts = [WRITES, READS].map(|ops| self.count(ops));
-        self.history().iter_mut().zip(counts).for_each(|(latency, counts)| latency.add(counts));
+        self.history.lock().iter_mut().zip(counts).for_each(|(latency, counts)| latency.add(counts));
     }
 
     /// Of writes and of reads.
     pub fn facts(&self) -> [LatencyFacts; 2] {
-        self.history().each_ref().map(|latency| latency.facts(self.limit_ms))
+        self.history.lock().each_ref().map(|latency| latency.facts(self.limit_ms))
     }
 
     fn count(&self, ops: &[Op]) -> RequestCounts {
@@ -49,9 +50,5 @@ impl Latencies {
             total.slow += counts[self.last_fast_bucket + 1..].iter().sum::<u64>();
         }
         total
-    }
-
-    fn history(&self) -> MutexGuard<'_, [Latency; 2]> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

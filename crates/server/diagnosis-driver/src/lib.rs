@@ -26,12 +26,13 @@ use futures_util::future::{BoxFuture, join_all};
 use integrity_driver::IntegrityDriver;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
+use parking_lot::{Mutex, MutexGuard};
 use peer::WriteProof;
 use proto::quoratepb::{Attempt, CertificateFacts, ConflictFacts, ServiceFacts, Setting, SizeFacts};
 use proto::reports::{ClusterFacts, LinkFacts, MemberFacts, MemberReadiness};
 use runtime::latest::Latest;
 use starts::StartRecord;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -175,7 +176,7 @@ impl Doctor {
     }
 
     fn timeline(&self) -> MutexGuard<'_, Timeline> {
-        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timeline.lock()
     }
 
     /// Why this member commits no writes, with the name of the check. Heartbeats, and so linearizable reads, go on while

@@ -4,13 +4,13 @@ use crate::Doctor;
 use diagnosis::facts::OTHER_CLUSTER;
 use diagnosis::timeline::millis;
 use futures_util::future::{join_all, select_ok};
+use parking_lot::Mutex;
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::Attempt;
 use proto::reports::member_facts::Detail;
 use proto::reports::{LinkFacts, MemberFacts};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The quickest round trip counts. One below [`QUICK`] ends the measurement.
@@ -40,7 +40,7 @@ impl Connections {
     }
 
     fn client_not_older_than(&self, age_max: Duration) -> PeerClient {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if current.0.elapsed() >= age_max {
             *current = (Instant::now(), PeerClient::new(self.dialing.clone()));
         }

@@ -2,9 +2,9 @@
 
 use diagnosis::timeline::millis;
 use member::context::MemberContext;
+use parking_lot::Mutex;
 use proto::quoratepb::DiskFacts;
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,13 +72,13 @@ pub struct Recent {
 
 impl Trend {
     pub fn add(&self, sample: Sample) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.0.lock();
         samples.truncate(SAMPLES_MAX - 1);
         samples.push_front(sample);
     }
 
     pub fn up_to(&self, now: Sample) -> Recent {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.0.lock();
         let age = |sample: &Sample| now.at.saturating_duration_since(sample.at);
         let window = || samples.iter().take_while(|sample| age(sample) <= WINDOW);
         let first = window().last().unwrap_or(&now);

@@ -5,12 +5,10 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use wal::MemberDir;
-
-use crate::lock;
 
 /// An idle member applies nothing, so a file that it has not opened after so many looks is foreign too.
 const IDLE_CHECKS_MAX: u32 = 3;
@@ -82,13 +80,13 @@ impl DirectoryWatch {
             return Some(Missing::Database);
         }
         let found = self.list_newest_segment().ok()??;
-        let before = std::mem::replace(&mut *lock(&self.newest_segment), found.clone());
+        let before = std::mem::replace(&mut *self.newest_segment.lock(), found.clone());
         let is_replaced = identity(&self.log_dir.join(&found)).is_ok_and(|found| self.is_copy_of_segment(found));
         (found < before || is_replaced).then_some(Missing::LastSegment)
     }
 
     fn is_copy_of_segment(&self, found: (u64, u64)) -> bool {
-        let mut open = lock(&self.open_segment);
+        let mut open = self.open_segment.lock();
         if open.identity == Some(found) || is_written(found).unwrap_or(true) {
             *open = OpenSegment { identity: Some(found), doubted: None };
             return false;
@@ -100,7 +98,7 @@ impl DirectoryWatch {
 
     /// The applier has opened a snapshot that it installs before it applies anything more.
     fn is_foreign(&self, found: (u64, u64), applied_index: u64, is_installing: bool) -> bool {
-        let mut open = lock(&self.open_database);
+        let mut open = self.open_database.lock();
         if open.identity == Some(found) || is_written(found).unwrap_or(true) {
             *open = OpenDatabase { identity: Some(found), ..OpenDatabase::default() };
             return false;

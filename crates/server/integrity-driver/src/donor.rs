@@ -84,7 +84,7 @@ impl IntegrityDriver {
         // A forced cluster keeps its ID, but its history is not that of the members that it has dropped.
         let is_from_member = self.member.published.reader.view().members().get(request.sender_id).is_some();
         if is_from_member && request.sender_unopened {
-            crate::lock(&self.unopened).insert(request.sender_id, Instant::now());
+            self.unopened.lock().insert(request.sender_id, Instant::now());
         }
         if !is_from_member && request.database.is_some() {
             return Err(Refusal::NoMember);

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use config::Config;
@@ -29,6 +29,7 @@ use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::verdict;
+use parking_lot::Mutex;
 use proto::reports::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::{MemberDir, WalError};
@@ -111,7 +112,7 @@ impl IntegrityDriver {
         let (renewals, renewal_queue) = mpsc::channel(1);
         let driver = self.clone();
         runtime::spawn("scrub", move || scrub::run(&driver, &renewals))?;
-        let orders = lock(&self.order_queue).take().ok_or(io::ErrorKind::AlreadyExists)?;
+        let orders = self.order_queue.lock().take().ok_or(io::ErrorKind::AlreadyExists)?;
         Ok(async move {
             tokio::select! {
                 () = self.follow_applier() => {}
@@ -134,13 +135,13 @@ impl IntegrityDriver {
 
     /// What the member knows about its data, as of at most a second ago.
     pub fn facts(&self) -> IntegrityFacts {
-        let scrubbed_ms_ago = lock(&self.scrubbed_at).map_or(-1, |at| at.elapsed().as_millis() as i64);
+        let scrubbed_ms_ago = self.scrubbed_at.lock().map_or(-1, |at| at.elapsed().as_millis() as i64);
         let paused = self.is_paused.get().is_some_and(|is_paused| is_paused());
         IntegrityFacts {
             scrubbed_ms_ago,
             paused,
             needs_no_hashes: !self.has_corruption_check,
-            ..lock(&self.facts).clone()
+            ..self.facts.lock().clone()
         }
     }
 
@@ -154,7 +155,7 @@ impl IntegrityDriver {
         });
         if let Ok(Some((digests, verified, failure, stalled))) = tokio::time::timeout(APPLIER_TIMEOUT, call).await {
             failure.inspect(|failure| self.note_damage(repairs, failure, false));
-            let mut facts = lock(&self.facts);
+            let mut facts = self.facts.lock();
             facts.digests = digests;
             facts.verified = verified;
             facts.stalled = stalled;
@@ -172,7 +173,7 @@ impl IntegrityDriver {
 
     /// Why clients should use other members. Damage alone is no reason, since all members may have some.
     pub fn why_unready(&self) -> Option<(&'static str, String)> {
-        let facts = lock(&self.facts);
+        let facts = self.facts.lock();
         let why = if !facts.lost_directory.is_empty() {
             "the data directory is gone"
         } else if facts.stalled {
@@ -187,7 +188,7 @@ impl IntegrityDriver {
 
     /// Begins a repair, and returns the donor's ID. `None` while the member stops.
     pub async fn request_repair(&self) -> Option<Result<u64, Obstacle>> {
-        if lock(&self.facts).repairing {
+        if self.facts.lock().repairing {
             return Some(Err(Obstacle::Running));
         }
         let (order, reply) = oneshot::channel();
@@ -221,7 +222,7 @@ impl IntegrityDriver {
 
     /// Damage counts until a repair, even if a commit or a snapshot has replaced the page by chance.
     fn note_damage(&self, repairs: u64, text: &str, is_corrected: bool) {
-        let mut facts = lock(&self.facts);
+        let mut facts = self.facts.lock();
         if repairs == self.repairs() && (facts.damage.is_empty() || (facts.damage_corrected && !is_corrected)) {
             text.clone_into(&mut facts.damage);
             facts.damage_corrected = is_corrected;
@@ -234,10 +235,6 @@ impl IntegrityDriver {
 
 fn unix_secs() -> u64 {
     runtime::clock::unix_secs().unsigned_abs()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Must follow each verdict at once: until then, a member that differs could still send its database to a sound one.

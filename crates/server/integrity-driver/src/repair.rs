@@ -10,9 +10,9 @@ use node::repair_steps::{self, AwaitLog, Step};
 use telemetry::logging;
 use tokio::time::sleep;
 
+use crate::IntegrityDriver;
 use crate::fetch::{self, FetchError, blocking};
 use crate::survey::Survey;
-use crate::{IntegrityDriver, lock};
 
 /// How long the member may take to commit the entries that the donor had.
 const LOG_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -64,7 +64,7 @@ impl IntegrityDriver {
 
     fn note_repaired(&self) {
         self.directory.note_new_database();
-        let mut facts = lock(&self.facts);
+        let mut facts = self.facts.lock();
         self.repairs.fetch_add(1, Ordering::SeqCst);
         facts.damage.clear();
         facts.damage_corrected = false;
@@ -77,7 +77,7 @@ impl IntegrityDriver {
         let began = Instant::now();
         loop {
             let status = self.member.published.status.get();
-            let is_stalled = lock(&self.facts).stalled;
+            let is_stalled = self.facts.lock().stalled;
             step = match step.poll(&status, is_stalled) {
                 Step::AwaitLog(step) => step,
                 next => return Ok(next),

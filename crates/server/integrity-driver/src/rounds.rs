@@ -21,7 +21,7 @@ use crate::directory::{identity, is_written};
 use crate::fetch::{self, FetchError};
 use crate::hashes::ReportedHashes;
 use crate::survey::Survey;
-use crate::{IntegrityDriver, RepairOrder, lock, publish_verdict};
+use crate::{IntegrityDriver, RepairOrder, publish_verdict};
 
 /// The time between two looks at the applier, and between rounds while something is wrong.
 const TICK: Duration = Duration::from_secs(1);
@@ -50,8 +50,8 @@ impl IntegrityDriver {
             }
             indexes.push_back(integrity::applied_index(&facts));
             indexes.drain(..indexes.len().saturating_sub(RECENT_TICKS));
-            lock(&self.facts).recent_index = indexes[0];
-            publish_verdict(&self.member, &lock(&self.facts));
+            self.facts.lock().recent_index = indexes[0];
+            publish_verdict(&self.member, &self.facts.lock());
             unverified_ticks = if facts.verified { 0 } else { COMPARISON_TICKS.min(unverified_ticks + 1) };
             let is_alone = self.member.published.reader.view().members().len() == 1;
             let awaits_comparison = !is_alone && (1..COMPARISON_TICKS).contains(&unverified_ticks);
@@ -130,7 +130,7 @@ impl Rounds<'_> {
 
     /// The facts of the members that answer no survey because they can't open their databases.
     fn unopened(&self, survey: &Survey) -> Vec<IntegrityFacts> {
-        let mut unopened = lock(&self.driver.unopened);
+        let mut unopened = self.driver.unopened.lock();
         unopened.retain(|id, heard_at| heard_at.elapsed() < 2 * INTERVAL && survey.url_of(*id).is_empty());
         unopened.keys().copied().map(integrity::facts_of_unopened).collect()
     }
@@ -160,7 +160,7 @@ impl Rounds<'_> {
         self.fast_ticks_left = self.fast_ticks_left.max(u32::from(verdict.has_suspicion));
         let earlier_differing_ids = own.differing_ids;
         let own = {
-            let mut facts = lock(&driver.facts);
+            let mut facts = driver.facts.lock();
             facts.compaction_hashes = own.compaction_hashes;
             verdict.store_in(&mut facts);
             publish_verdict(&driver.member, &facts);
@@ -203,7 +203,7 @@ impl Rounds<'_> {
             return;
         }
         self.database = database;
-        let mut facts = lock(&driver.facts);
+        let mut facts = driver.facts.lock();
         self.keeper.note_replacement(&mut facts);
         publish_verdict(&driver.member, &facts);
     }
@@ -272,7 +272,7 @@ impl Rounds<'_> {
 
     fn note_obstacle(&self, obstacle: Option<String>, waits_for_turn: bool) {
         let obstacle = obstacle.unwrap_or_default();
-        let mut facts = lock(&self.driver.facts);
+        let mut facts = self.driver.facts.lock();
         facts.wants_repair = waits_for_turn;
         if std::mem::replace(&mut facts.repair_obstacle, obstacle.clone()) != obstacle && !obstacle.is_empty() {
             drop(facts);
@@ -283,10 +283,10 @@ impl Rounds<'_> {
 
     async fn repair(&mut self, survey: &Survey, donor: u64) {
         let driver = self.driver;
-        lock(&driver.facts).repairing = true;
+        driver.facts.lock().repairing = true;
         let outcome = driver.repair_from(survey, donor).await;
         self.forget_replaced_data();
-        lock(&driver.facts).repairing = false;
+        driver.facts.lock().repairing = false;
         let Err(error) = outcome else {
             self.fast_ticks_left = FAST_TICKS;
             self.retry_pause = TICK;

@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 use wal::aside::{Kept, Reason};
 use wal::{LogDamage, LogScrub, SnapFiles, WalError};
 
+use crate::IntegrityDriver;
 use crate::directory::Missing;
 use crate::renewal::Renewal;
-use crate::{IntegrityDriver, lock};
 
 /// Small enough that a write to the log never waits long behind it.
 const STEP_BYTES: u64 = 128 << 10;
@@ -73,7 +73,7 @@ impl Scrub<'_> {
         loop {
             self.pause(end.saturating_duration_since(Instant::now()).min(PAUSE_SLICE))?;
             let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
-            lock(&self.driver.facts).repairs_in_last_day = repairs_in_last_day;
+            self.driver.facts.lock().repairs_in_last_day = repairs_in_last_day;
             let has_new_damage = self.is_log_sound && self.driver.needed_segments().is_err_and(|it| it.is_damage());
             if scrub_pause_failpoint().is_err()
                 || Instant::now() >= end
@@ -95,8 +95,8 @@ impl Scrub<'_> {
         self.read_database()?;
         self.driver.note_damage_of_reads();
         let for_other_files = self.step(Scrub::read_other_files)?;
-        lock(&self.driver.facts).scrub_percent = 100;
-        if lock(&self.driver.scrubbed_at).replace(Instant::now()).is_none() {
+        self.driver.facts.lock().scrub_percent = 100;
+        if self.driver.scrubbed_at.lock().replace(Instant::now()).is_none() {
             logging::info("scrubbed the data directory", &[("took", format!("{:.1?}", began.elapsed()).into())]);
         }
         // The new segment is on its way already.
@@ -111,7 +111,7 @@ impl Scrub<'_> {
             position = self.step(|scrub| {
                 let repairs = scrub.driver.repairs();
                 let view = scrub.driver.member.published.reader.view();
-                lock(&scrub.driver.facts).scrub_percent = (offset * 100 / size).min(99) as i64;
+                scrub.driver.facts.lock().scrub_percent = (offset * 100 / size).min(99) as i64;
                 view.kv().scrub(offset, STEP_BYTES).unwrap_or_else(|error| {
                     scrub.driver.note_damage(repairs, &error.to_string(), false);
                     None
@@ -123,7 +123,7 @@ impl Scrub<'_> {
 
     fn read_log(&mut self) -> Result<Option<Renewal>, Ended> {
         let IntegrityDriver { member, dir, facts, .. } = self.driver;
-        lock(facts).scrub_percent = 0;
+        facts.lock().scrub_percent = 0;
         let status = member.published.status.get();
         let durable_index = if status.unsynced_bytes == 0 { status.applied.min(status.last_index) } else { 0 };
         let mut log = LogScrub::new(Arc::new(RealDisk), dir.wal().to_owned(), durable_index);
@@ -144,7 +144,7 @@ impl Scrub<'_> {
         let text = needed.or(log.damage().last()).map(|damage| damage.text.clone()).unwrap_or_default();
         self.is_log_sound = text.is_empty();
         let before = {
-            let mut facts = lock(facts);
+            let mut facts = facts.lock();
             facts.log_damage_needed = needed.is_some();
             std::mem::replace(&mut facts.log_damage, text.clone())
         };
@@ -212,13 +212,13 @@ impl Scrub<'_> {
     }
 
     fn is_lost(&self) -> bool {
-        !lock(&self.driver.facts).lost_directory.is_empty()
+        !self.driver.facts.lock().lost_directory.is_empty()
     }
 
     fn check_directory(&mut self) {
         self.looked_at = Instant::now();
         let lost = self.find_lost_path().map(|path| path.display().to_string()).unwrap_or_default();
-        let was_lost = !std::mem::replace(&mut lock(&self.driver.facts).lost_directory, lost.clone()).is_empty();
+        let was_lost = !std::mem::replace(&mut self.driver.facts.lock().lost_directory, lost.clone()).is_empty();
         if lost.is_empty() {
             self.check_kept_copies();
         }
@@ -241,7 +241,7 @@ impl Scrub<'_> {
         let repairs = self.driver.repairs();
         let applied_index = member.published.reader.view().applied_entry().index;
         let is_alone = || member.published.reader.view().members().len() == 1;
-        let is_installing = member.gauges.is_installing() || lock(&self.driver.facts).repairing;
+        let is_installing = member.gauges.is_installing() || self.driver.facts.lock().repairing;
         match directory.look(applied_index, is_installing)? {
             Missing::LastSegment => {
                 logging::error("the last segment of the log was deleted or replaced; beginning a new one", &[]);
@@ -267,7 +267,7 @@ impl Scrub<'_> {
         let paths = |is_wanted: fn(&&Kept) -> bool| {
             kept.iter().filter(is_wanted).map(|it| it.path.display().to_string()).collect()
         };
-        let mut facts = lock(facts);
+        let mut facts = facts.lock();
         facts.kept = paths(|kept| !kept.reason.is_precaution());
         facts.diverged = paths(|kept| kept.reason == Reason::Diverged);
     }

@@ -1,12 +1,12 @@
 //! Lets a snapshot from the leader wait for a comparison that begins after its arrival.
 
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use integrity::{Admission, Senders};
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
-use crate::{IntegrityDriver, lock};
+use crate::IntegrityDriver;
 
 /// A sender gives up if the receiver reads nothing for 5 s. After this time, the last result decides.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -21,13 +21,13 @@ pub(crate) struct SnapshotGate {
 
 impl SnapshotGate {
     pub fn note_round(&self, began: Instant, senders: Senders) {
-        *lock(&self.last_round) = Some((began, senders));
+        *self.last_round.lock() = Some((began, senders));
         self.round_ended.notify_all();
     }
 
     /// Whether the last round could not compare a member, so that the next one should follow soon.
     pub fn awaits_comparison(&self) -> bool {
-        lock(&self.last_round).as_ref().is_some_and(|(_, senders)| !senders.uncompared.is_empty())
+        self.last_round.lock().as_ref().is_some_and(|(_, senders)| !senders.uncompared.is_empty())
     }
 
     fn await_round(&self, sender: u64) -> Senders {
@@ -36,8 +36,8 @@ impl SnapshotGate {
         let is_open = |round: &mut Option<(Instant, Senders)>| {
             round.as_ref().is_none_or(|(began, senders)| *began < arrived || senders.uncompared.contains(&sender))
         };
-        let waited = self.round_ended.wait_timeout_while(lock(&self.last_round), WAIT_MAX, is_open);
-        let (round, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut round = self.last_round.lock();
+        self.round_ended.wait_while_for(&mut round, is_open, WAIT_MAX);
         round.clone().map(|(_, senders)| senders).unwrap_or_default()
     }
 }

@@ -10,11 +10,12 @@ use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
 use node::loops::{DriverOutput, End, LogMessage, OldLogMessage, flush_node};
 use node::{Event, LinkCheck, Node, Role, Status, VersionReport};
+use parking_lot::Mutex;
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::metrics::Metrics;
 use tokio::sync::watch;
@@ -82,7 +83,7 @@ impl SharedStatus {
     }
 
     pub fn get(&self) -> Status {
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.status.lock()
     }
 
     /// Whether the member is a learner.
@@ -96,7 +97,7 @@ impl SharedStatus {
 
     /// When the member last lost a leader.
     pub fn leader_lost_at(&self) -> Option<Instant> {
-        *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.leader_lost_at.lock()
     }
 
     /// Resolves once [`Status::is_left_behind`] holds.
@@ -112,11 +113,11 @@ impl SharedStatus {
 
     fn set(&self, status: Status) {
         if status.leader == 0 && self.has_leader() {
-            *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.leader_lost_at.lock() = Some(Instant::now());
         }
         self.has_leader.store(status.leader != 0, Ordering::Relaxed);
         self.is_learner.store(status.role == Role::Learner, Ordering::Relaxed);
-        let before = std::mem::replace(&mut *self.status.lock().unwrap_or_else(PoisonError::into_inner), status);
+        let before = std::mem::replace(&mut *self.status.lock(), status);
         if before.is_left_behind != status.is_left_behind {
             self.is_left_behind.send_replace(status.is_left_behind);
         }

@@ -1,8 +1,8 @@
 //! The keys of locks and elections that this member has lately granted to the calls that created them. No cleanup of such a
 //! key is on its way, so its holder can ask again without a write, as in etcd.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 /// A key that is forgotten only costs that write.
 const KEYS_MAX: usize = 4096;
@@ -13,7 +13,7 @@ pub struct GrantedLocks(Mutex<BTreeSet<i64>>);
 
 impl GrantedLocks {
     pub fn add(&self, create_revision: i64) {
-        let mut revisions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut revisions = self.0.lock();
         revisions.insert(create_revision);
         if revisions.len() > KEYS_MAX {
             revisions.pop_first();
@@ -21,6 +21,6 @@ impl GrantedLocks {
     }
 
     pub fn contains(&self, create_revision: i64) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&create_revision)
+        self.0.lock().contains(&create_revision)
     }
 }

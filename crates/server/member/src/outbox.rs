@@ -5,9 +5,10 @@ use crate::active_calls::ActiveCalls;
 use crate::context::MemberContext;
 use crate::replies::{Reply, TICKETS_AT_ONCE};
 use node::{Event, NodeResponse, Ticket};
+use parking_lot::{Mutex, MutexGuard};
 use proto::errors::ClientError;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -31,12 +32,8 @@ impl Outbox {
         Arc::new(Outbox { shared, thread, active_calls, gathered: Mutex::default() })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Gathered> {
-        self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn next_ticket(&self) -> Ticket {
-        let unused = &mut self.lock().unused_tickets;
+        let unused = &mut self.gathered.lock().unused_tickets;
         if unused.is_empty() {
             *unused = self.shared.queues.ids.take(TICKETS_AT_ONCE);
         }
@@ -45,7 +42,7 @@ impl Outbox {
     }
 
     pub fn has_spare_room(&self) -> bool {
-        self.shared.queues.inbox.has_spare_room(self.lock().events.len())
+        self.shared.queues.inbox.has_spare_room(self.gathered.lock().events.len())
     }
 
     /// Sends an event and waits for the reply to `ticket`.
@@ -63,7 +60,7 @@ impl Outbox {
 
     /// The caller must add a request.
     fn gather(self: &Arc<Self>) -> Result<MutexGuard<'_, Gathered>, ClientError> {
-        let gathered = self.lock();
+        let gathered = self.gathered.lock();
         self.shared.queues.inbox.check_room(gathered.events.len())?;
         if gathered.events.is_empty() && gathered.reads.is_empty() {
             tokio::spawn(self.clone().submit());
@@ -75,7 +72,7 @@ impl Outbox {
     async fn submit(self: Arc<Self>) {
         tokio::task::yield_now().await;
         let (mut events, reads) = {
-            let mut gathered = self.lock();
+            let mut gathered = self.gathered.lock();
             (std::mem::take(&mut gathered.events), std::mem::take(&mut gathered.reads))
         };
         let read_index = (!reads.is_empty()).then(|| {

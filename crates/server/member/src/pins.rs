@@ -4,8 +4,9 @@
 //! One that stalls is also cut if a defragmentation waits for it.
 
 use mvcc::View;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The interval of [`Pins::refresh`].
@@ -59,10 +60,6 @@ struct Cell<T> {
     file_bytes: Option<u64>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Pins {
     /// Registers a source that holds a view.
     pub fn hold<T: Send + 'static>(self: &Arc<Self>, source: T, move_to: MoveTo<T>) -> Pinned<T> {
@@ -93,7 +90,7 @@ impl Pins {
         let now = Instant::now();
         let cell = Cell { source, is_cut: false, move_to, since: now, age_max, used_at: now, file_bytes: None };
         let cell = Arc::new(Mutex::new(cell));
-        let mut registry = lock(&self.registry);
+        let mut registry = self.registry.lock();
         registry.next += 1;
         let number = registry.next;
         registry.responses.insert(number, cell.clone());
@@ -101,7 +98,7 @@ impl Pins {
     }
 
     fn all(&self) -> Vec<Arc<dyn Refresh>> {
-        lock(&self.registry).responses.values().cloned().collect()
+        self.registry.lock().responses.values().cloned().collect()
     }
 
     /// The age of the oldest view held.
@@ -118,11 +115,11 @@ impl Pins {
 impl<T: Send + 'static> Pinned<T> {
     /// Takes the source out to read from it; `None` if the response was cut.
     pub fn take(&self) -> Option<T> {
-        lock(&self.cell).source.take()
+        self.cell.lock().source.take()
     }
 
     pub fn put_back(&self, source: T) {
-        let mut cell = lock(&self.cell);
+        let mut cell = self.cell.lock();
         cell.source = Some(source);
         cell.used_at = Instant::now();
     }
@@ -130,18 +127,18 @@ impl<T: Send + 'static> Pinned<T> {
 
 impl<T: Send + 'static> Drop for Pinned<T> {
     fn drop(&mut self) {
-        lock(&self.pins.registry).responses.remove(&self.number);
+        self.pins.registry.lock().responses.remove(&self.number);
     }
 }
 
 impl<T: Send> Refresh for Mutex<Cell<T>> {
     fn held_since(&self) -> Option<Instant> {
-        let cell = lock(self);
+        let cell = self.lock();
         (cell.move_to.is_some() && !cell.is_cut).then_some(cell.since)
     }
 
     fn refresh(&self, now: Instant, newest: &View, file_bytes: u64, is_defragmenting: bool) {
-        let cell = &mut *lock(self);
+        let cell = &mut *self.lock();
         let Some(source) = &mut cell.source else { return };
         let is_old = now.saturating_duration_since(cell.since) > cell.age_max;
         let stalls = now.saturating_duration_since(cell.used_at) > IDLE_MAX;
@@ -192,9 +189,9 @@ mod tests {
         let view = Machine::empty().state.reader().view();
         let [stalled, progressing] = [(); 2].map(|()| pins.hold_backup(()));
         let later = Instant::now() + 2 * AGE_MAX;
-        lock(&progressing.cell).used_at = later;
+        progressing.cell.lock().used_at = later;
         pins.refresh(later, view.kv(), 0, false);
-        assert!(!lock(&stalled.cell).is_cut);
+        assert!(!stalled.cell.lock().is_cut);
         pins.refresh(later, view.kv(), 2 * GROWTH_BYTES_MAX, false);
         assert_eq!((stalled.take(), progressing.take()), (None, Some(())));
     }

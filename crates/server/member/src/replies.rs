@@ -6,11 +6,12 @@
 
 use fnv::FnvHashMap;
 use node::{NodeResponse, Ticket};
+use parking_lot::{Mutex, MutexGuard};
 use state::ApplyError;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
 
@@ -70,7 +71,7 @@ impl PendingReplies {
     }
 
     fn shard(&self, ticket: Ticket) -> MutexGuard<'_, FnvHashMap<Ticket, Waiter>> {
-        self.shards[(ticket / TICKETS_AT_ONCE % SHARDS as u64) as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[(ticket / TICKETS_AT_ONCE % SHARDS as u64) as usize].lock()
     }
 
     fn take(&self, ticket: Ticket) -> Option<Waiter> {
@@ -81,7 +82,7 @@ impl PendingReplies {
     pub fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
         for shard in &self.shards {
-            let registry = std::mem::take(&mut *shard.lock().unwrap_or_else(PoisonError::into_inner));
+            let registry = std::mem::take(&mut *shard.lock());
             drop(registry);
         }
     }
@@ -117,7 +118,7 @@ impl PendingReplies {
 
     /// The number of pending replies.
     pub fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner).len()).sum()
+        self.shards.iter().map(|shard| shard.lock().len()).sum()
     }
 
     pub fn is_empty(&self) -> bool {

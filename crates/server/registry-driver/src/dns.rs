@@ -3,6 +3,7 @@
 use crate::ServicesError;
 use crate::datagrams::{self, DatagramSocket};
 use config::DnsConfig;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use registry::dns::{Options, ResponseKind, Transport, Zones};
@@ -10,7 +11,7 @@ use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 use telemetry::logging;
 use telemetry::metrics::Metrics;
@@ -52,11 +53,11 @@ impl SharedZones {
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Zones> {
-        self.zones.read().unwrap_or_else(PoisonError::into_inner)
+        self.zones.read()
     }
 
     pub fn write(&self) -> RwLockWriteGuard<'_, Zones> {
-        self.zones.write().unwrap_or_else(PoisonError::into_inner)
+        self.zones.write()
     }
 
     pub fn publish(&self, revision: i64) {

@@ -9,6 +9,11 @@
 //!
 //! A thread that calls [`Combiner::run`] must hold no lock that the worker may take.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "parking_lot yields the CPU if a lock is taken, which is slow on a busy machine"
+)]
+
 use super::clock::Clock;
 use crate::exit;
 use std::io::Write as _;

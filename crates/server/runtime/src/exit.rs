@@ -1,8 +1,9 @@
 //! Exit codes, and the signals that end the process.
 
 use std::io;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::LazyLock;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::watch;
 
@@ -48,7 +49,7 @@ struct Dispatch {
 
 fn dispatch() -> MutexGuard<'static, Dispatch> {
     static DISPATCH: LazyLock<Mutex<Dispatch>> = LazyLock::new(Mutex::default);
-    DISPATCH.lock().unwrap_or_else(PoisonError::into_inner)
+    DISPATCH.lock()
 }
 
 impl Signals {

@@ -1,7 +1,8 @@
 //! A value that is computed for one caller at a time, and shared with those who have waited meanwhile.
 
+use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 #[derive(Default)]
@@ -18,20 +19,16 @@ impl<T: Clone> Latest<T> {
         let asked = Instant::now();
         let _turn = self.turn.lock().await;
         let is_new = |took: &Range<Instant>| asked <= if age_max.is_zero() { took.start } else { took.end + age_max };
-        if let Some((_, value)) = self.value().as_ref().filter(|(took, _)| is_new(took)) {
+        if let Some((_, value)) = self.value.lock().as_ref().filter(|(took, _)| is_new(took)) {
             return value.clone();
         }
         let (began, value) = (Instant::now(), compute.await);
-        *self.value() = Some((began..Instant::now(), value.clone()));
+        *self.value.lock() = Some((began..Instant::now(), value.clone()));
         value
     }
 
     pub fn last(&self) -> Option<T> {
-        self.value().as_ref().map(|(_, value)| value.clone())
-    }
-
-    fn value(&self) -> MutexGuard<'_, Option<(Range<Instant>, T)>> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+        self.value.lock().as_ref().map(|(_, value)| value.clone())
     }
 }
 
@@ -51,7 +48,7 @@ impl<T: Clone + Send + 'static> Background<T> {
             let (turn, value) = (self.turn.clone().lock_owned().await, self.value.clone());
             tokio::task::spawn_blocking(move || {
                 let new = work();
-                *value.lock().unwrap_or_else(PoisonError::into_inner) = new;
+                *value.lock() = new;
                 drop(turn);
             })
             .await
@@ -61,6 +58,6 @@ impl<T: Clone + Send + 'static> Background<T> {
     }
 
     pub fn last(&self) -> T {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.value.lock().clone()
     }
 }

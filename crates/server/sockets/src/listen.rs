@@ -3,6 +3,7 @@
 use super::tcp;
 use config::{Url, go_io_text};
 use netio::Accepted;
+use parking_lot::Mutex;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +12,6 @@ use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use telemetry::logging;
 use tokio::sync::Semaphore;
@@ -85,7 +85,7 @@ fn bind_unix(path: &Path) -> Result<Bound, ListenError> {
         what: format!("bind: {}", go_io_text(&failure)),
     };
     static OWN_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
-    let mut own_paths = OWN_PATHS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut own_paths = OWN_PATHS.lock();
     // A killed process may leave its socket behind. That of a running process, and any other file, stays and causes an error.
     // If this process names a path twice, the later listener gets it, as in etcd.
     if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket())

@@ -3,7 +3,7 @@
 use super::*;
 use config::{Loaded, NoFiles};
 use http_body_util::BodyExt;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use tower::ServiceExt;
 
 struct FakeStatus {
@@ -34,7 +34,7 @@ impl Status for FakeStatus {
     }
 
     fn probe(&self, read: Read) -> Pending<'_, Result<(), Failure>> {
-        self.reads.lock().unwrap().push(read);
+        self.reads.lock().push(read);
         Box::pin(async { self.read.clone() })
     }
 
@@ -123,7 +123,7 @@ fn health_reads_with_the_requested_consistency() {
             path,
             &[],
         );
-        assert_eq!(*status.reads.lock().unwrap(), [read], "{path}");
+        assert_eq!(*status.reads.lock(), [read], "{path}");
     }
 }
 

@@ -4,11 +4,12 @@ use super::members::client_url;
 use crate::BoxError;
 use crate::grpc::Connection;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
 };
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -84,11 +85,11 @@ impl Client {
     }
 
     fn keep(&self, connection: Option<Connection>) {
-        *self.connection.lock().unwrap_or_else(PoisonError::into_inner) = connection;
+        *self.connection.lock() = connection;
     }
 
     async fn connect(&self) -> Result<Connection, BoxError> {
-        if let Some(connection) = self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone() {
+        if let Some(connection) = self.connection.lock().clone() {
             return Ok(connection);
         }
         let connection = Connection::open(&client_url(self.member)).await?;

@@ -1,8 +1,9 @@
 //! The credentials of a client: its token is sent with each call, and renewed if a member refuses it. Members that
 //! joined later may refuse a token, but never one that was issued just before.
 
+use parking_lot::Mutex;
 use proto::etcdserverpb::AuthenticateRequest;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::transport::Channel;
@@ -45,7 +46,7 @@ impl Session {
     /// The number of logins, and the wrongly refused tokens.
     pub fn summary(&self) -> (usize, Vec<String>) {
         self.0.as_ref().map_or_else(Default::default, |login| {
-            let state = login.state();
+            let state = login.state.lock();
             (state.logins, state.refused_twice.clone())
         })
     }
@@ -53,7 +54,7 @@ impl Session {
     /// Records that the token was accepted, since the call had another result than a refused token.
     pub(super) fn accepted(&self) {
         if let Some(login) = &self.0 {
-            login.state().accepted = true;
+            login.state.lock().accepted = true;
         }
     }
 
@@ -67,19 +68,15 @@ impl Session {
         let request = AuthenticateRequest { name: login.user.clone(), password: login.password.clone() };
         let answer = client::rpc::etcdserverpb::auth_client::AuthClient::new(channel).authenticate(request).await;
         let Some(token) = answer.ok().and_then(|answer| answer.into_inner().token.parse().ok()) else { return false };
-        let mut state = login.state();
+        let mut state = login.state.lock();
         (state.token, state.accepted, state.logins) = (Some(token), false, state.logins + 1);
         true
     }
 }
 
 impl Login {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn refused(&self, status: &Status) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.token.is_some() && !state.accepted {
             let what = format!("a token of {} was refused right after its login: {}", self.user, status.message());
             state.refused_twice.push(what);
@@ -89,7 +86,7 @@ impl Login {
 
 impl Interceptor for Session {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = self.0.as_ref().and_then(|login| login.state().token.clone()) {
+        if let Some(token) = self.0.as_ref().and_then(|login| login.state.lock().token.clone()) {
             request.metadata_mut().insert("token", token);
         }
         Ok(request)

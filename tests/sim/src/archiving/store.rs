@@ -2,10 +2,10 @@
 //! arrive long after their sender has given up. It can also lose, hide and misplace objects without an error.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::rng::Rng;
 
@@ -50,7 +50,7 @@ impl FaultyStore {
     }
 
     pub fn contents(&self) -> MutexGuard<'_, Contents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// A copy without faults.

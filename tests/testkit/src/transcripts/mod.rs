@@ -13,9 +13,9 @@ mod wire;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use parking_lot::Mutex;
 use serde_json::Value;
 
 pub use v2::Comparison;
@@ -71,10 +71,10 @@ pub fn replay(folder: &Path, suite: Suite, programs: &Programs, port: u16, names
             Suite::V2(comparison) => v2::compare(folder, name, programs, port, comparison),
             Suite::V3 => compare(scenarios, name, programs, port),
         });
-        let mut report = report.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut report = report.lock();
         judge(name, found, &expected, &mut report);
     })?;
-    Ok(report.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner))
+    Ok(report.into_inner())
 }
 
 /// Runs scenarios like [`replay`], but writes what they print as the new recordings. Returns the number of steps.
@@ -88,11 +88,11 @@ pub fn record(folder: &Path, suite: Suite, programs: &Programs, port: u16, names
         match written {
             Ok(count) => drop(steps.fetch_add(count, Ordering::Relaxed)),
             Err(error) => {
-                errors.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(format!("{name}: {error}"));
+                errors.lock().push(format!("{name}: {error}"));
             }
         }
     })?;
-    let errors = errors.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let errors = errors.into_inner();
     if errors.is_empty() { Ok(steps.into_inner()) } else { Err(errors.join("\n")) }
 }
 

@@ -12,9 +12,10 @@ mod rng;
 mod sparse;
 mod tree;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 pub use content::SECTOR;
 pub use faults::{Counters, Fault, Operation};
@@ -58,7 +59,7 @@ impl MemDisk {
     }
 
     fn machine(&self) -> MutexGuard<'_, Machine> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     /// Cuts the power now (or completes a failure planned by [`MemDisk::cut_after`]) and restarts the machine. The

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use archive::retention::Policy;
@@ -14,6 +14,7 @@ use archive::{
 use bytes::Bytes;
 use disk::{Disk, MemDisk};
 use mvcc::SnapshotSource;
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 use proto::raftpb::{Entry, HardState};
@@ -32,7 +33,7 @@ pub struct MemStore {
 
 impl MemStore {
     pub fn delete_folder(&self, folder: &str) {
-        self.objects.lock().unwrap().retain(|name, _| !name.starts_with(folder));
+        self.objects.lock().retain(|name, _| !name.starts_with(folder));
     }
 }
 
@@ -41,7 +42,7 @@ impl Store for MemStore {
         if self.is_full.load(Ordering::Relaxed) {
             return Err(StoreError::Unavailable("full".to_owned()));
         }
-        let mut objects = self.objects.lock().unwrap();
+        let mut objects = self.objects.lock();
         if objects.contains_key(name) {
             return Err(StoreError::Exists(name.to_owned()));
         }
@@ -50,17 +51,17 @@ impl Store for MemStore {
     }
 
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
-        self.objects.lock().unwrap().get(name).cloned().ok_or_else(|| StoreError::Missing(name.to_owned()))
+        self.objects.lock().get(name).cloned().ok_or_else(|| StoreError::Missing(name.to_owned()))
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Result<Vec<Listed>, StoreError> {
-        let objects = self.objects.lock().unwrap();
+        let objects = self.objects.lock();
         let found = objects.iter().filter(|(name, _)| name.starts_with(folder) && Some(name.as_str()) > after);
         Ok(found.map(|(name, content)| Listed { name: name.clone(), size_bytes: content.len() as u64 }).collect())
     }
 
     fn delete(&self, name: &str) -> Result<(), StoreError> {
-        self.objects.lock().unwrap().remove(name);
+        self.objects.lock().remove(name);
         Ok(())
     }
 }

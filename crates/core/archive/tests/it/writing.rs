@@ -189,10 +189,10 @@ fn objects_that_vanish_are_noticed_within_a_minute_and_a_snapshot_mends_that() {
 #[test]
 fn a_store_that_comes_back_after_another_was_written_gets_a_whole_chain() {
     let (mut cluster, mut leader) = Cluster::archived();
-    let share = std::mem::take(&mut *cluster.store.objects.lock().unwrap());
+    let share = std::mem::take(&mut *cluster.store.objects.lock());
     cluster.put(1);
     cluster.run(&mut leader, 50);
-    *cluster.store.objects.lock().unwrap() = share;
+    *cluster.store.objects.lock() = share;
     cluster.put(1);
     cluster.run(&mut leader, 50);
     assert!(leader.writer.status().is_restorable);

@@ -11,7 +11,8 @@ mod page_sum;
 use std::fmt;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 
 use crate::error::{Error, Result};
 pub(crate) use file::ChecksumFile;
@@ -60,7 +61,7 @@ impl Checksums {
     }
 
     pub fn file(&self) -> MutexGuard<'_, ChecksumFile> {
-        self.file.lock().unwrap_or_else(PoisonError::into_inner)
+        self.file.lock()
     }
 
     pub fn is_learning(&self) -> bool {
@@ -72,7 +73,7 @@ impl Checksums {
     }
 
     pub fn all(&self) -> RwLockReadGuard<'_, Vec<PageSum>> {
-        self.sums.read().unwrap_or_else(PoisonError::into_inner)
+        self.sums.read()
     }
 
     pub fn get(&self, id: u64) -> PageSum {
@@ -85,7 +86,7 @@ impl Checksums {
     }
 
     pub fn set(&self, changes: impl IntoIterator<Item = (u64, PageSum)>) {
-        let mut sums = self.sums.write().unwrap_or_else(PoisonError::into_inner);
+        let mut sums = self.sums.write();
         for (id, sum) in changes {
             if sums.len() <= id as usize {
                 sums.resize(id as usize + 1, PageSum::NONE);
@@ -97,7 +98,7 @@ impl Checksums {
     /// Records that a page lacks its checksum `sum`. Succeeds if the page could be corrected.
     pub fn correct(&self, id: u64, sum: PageSum, page: &mut [u8]) -> Result<()> {
         let is_corrected = sum.correct(page);
-        let mut worst = self.damage.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut worst = self.damage.lock();
         if worst.is_none_or(|known| known.is_corrected && !is_corrected) && !self.is_discarded(id, sum, u64::MAX) {
             *worst = Some(Damage { page: id, is_corrected });
         }
@@ -107,17 +108,17 @@ impl Checksums {
     /// Records that the commit `txid` has replaced this unreadable page.
     pub fn discard(&self, id: u64, txid: u64) {
         let sum = self.get(id);
-        self.discarded.lock().unwrap_or_else(PoisonError::into_inner).push((id, sum, txid));
-        self.damage.lock().unwrap_or_else(PoisonError::into_inner).take_if(|worst| worst.page == id);
+        self.discarded.lock().push((id, sum, txid));
+        self.damage.lock().take_if(|worst| worst.page == id);
     }
 
     /// Whether the commit `txid` does without the page that had this checksum.
     pub fn is_discarded(&self, id: u64, sum: PageSum, txid: u64) -> bool {
-        let discarded = self.discarded.lock().unwrap_or_else(PoisonError::into_inner);
+        let discarded = self.discarded.lock();
         discarded.iter().any(|page| (page.0, page.1) == (id, sum) && page.2 <= txid)
     }
 
     pub fn damage(&self) -> Option<Damage> {
-        *self.damage.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.damage.lock()
     }
 }

@@ -1,11 +1,12 @@
 //! What a commit writes, which pages it reuses, and what it tells the statistics and the journal.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bolt::{Db, FreePages, Journal, Options, PlannedCommit};
 use bytes::Bytes;
 use disk::MemDisk;
+use parking_lot::Mutex;
 use testkit::Rng;
 use testkit::events::{Events, happened_if};
 
@@ -95,7 +96,7 @@ struct FreePagesJournal(Mutex<FreePages>);
 
 impl Journal for FreePagesJournal {
     fn record(&self, commit: &PlannedCommit<'_>) -> u32 {
-        let mut free = self.0.lock().unwrap();
+        let mut free = self.0.lock();
         let written: BTreeSet<u64> = commit.written().flatten().collect();
         free.ids.retain(|id| *id < commit.high_water() && !written.contains(id));
         free.ids.extend(commit.freed());
@@ -131,14 +132,14 @@ fn the_journal_and_the_statistics_follow_the_file() {
             pages_written += writes.iter().filter(|(id, _)| *id >= 2).map(|(_, pages)| pages).sum::<u64>();
             let (stats, free) = (db.stats(), db.free_pages().unwrap());
             happened_if(stats.size < size, "mark lowered");
-            assert_eq!(*journal.0.lock().unwrap(), free, "seed {seed}");
+            assert_eq!(*journal.0.lock(), free, "seed {seed}");
             assert!(fingerprints.insert(free.fingerprint) || writes.is_empty(), "two commits have one fingerprint");
             assert_eq!((stats.commits, stats.pages_written), (stats.txid - 1, pages_written), "seed {seed}");
             assert_eq!(stats.free_pages + stats.pending_pages, free.ids.len() as u64, "seed {seed}");
             assert_eq!(stats.size - stats.in_use, stats.free_pages * PAGE_BYTES, "seed {seed}");
         }
         drop(db);
-        let free = journal.0.lock().unwrap().clone();
+        let free = journal.0.lock().clone();
         assert_sound(&lock(&spy.disk, options).unwrap().resume(&free).unwrap(), "resumed from the journal");
     }
     events.require(&["mark lowered"]);

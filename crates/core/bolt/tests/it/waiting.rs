@@ -2,7 +2,7 @@
 //! work on the same thread. A lock held during disk access would cause a deadlock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use crate::common::spy::{Kind, Spy};
@@ -10,6 +10,7 @@ use crate::common::{Model, assert_sound, content, options};
 use bolt::{Db, Options};
 use bytes::Bytes;
 use disk::MemDisk;
+use parking_lot::Mutex;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -29,21 +30,21 @@ struct Hook {
 
 impl Hook {
     fn set(&self, of: Operation, callback: impl FnMut() + Send + 'static) {
-        *self.callback.lock().unwrap() = Some((of, Box::new(callback)));
+        *self.callback.lock() = Some((of, Box::new(callback)));
     }
 
     /// Removes the callback. Returns how often it ran.
     fn clear(&self) -> u64 {
-        self.callback.lock().unwrap().take();
+        self.callback.lock().take();
         self.runs.swap(0, Ordering::Relaxed)
     }
 
     fn run(&self, operation: Operation) {
-        let taken = self.callback.lock().unwrap().take_if(|(of, _)| *of == operation);
+        let taken = self.callback.lock().take_if(|(of, _)| *of == operation);
         let Some((of, mut callback)) = taken else { return };
         callback();
         self.runs.fetch_add(1, Ordering::Relaxed);
-        *self.callback.lock().unwrap() = Some((of, callback));
+        *self.callback.lock() = Some((of, callback));
     }
 }
 

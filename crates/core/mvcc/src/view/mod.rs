@@ -14,7 +14,9 @@ mod usage;
 
 use std::borrow::Borrow;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::error::{Error, Result};
 use crate::revision::Revision;
@@ -89,11 +91,11 @@ impl Reader {
 
     /// The last published state in O(1). The lock is held only to clone a pointer.
     pub fn view(&self) -> View {
-        self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.published.lock().clone()
     }
 
     pub(crate) fn publish(&self, view: View) {
-        let mut published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut published = self.published.lock();
         let before = std::mem::replace(&mut *published, view);
         // drops the old view outside the lock, because that may free much memory
         drop(published);

@@ -3,7 +3,9 @@
 //! Each thread announces the keys and ranges that it watches. A hub that gets no batches has an old revision. It learns
 //! from its [`Route`], or with the next batch that it gets, which revisions it may skip.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::watcher_index::{WatchTarget, WatcherIndex};
 use crate::event::EventBatch;
@@ -60,14 +62,10 @@ struct RouteState {
     concerned: i64,
 }
 
-fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
-    table.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Router {
     /// Routes are numbered from 0.
     pub fn add_route(&self) -> Route {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         table.routes.push(RouteState::default());
         Route { table: self.0.clone(), number: table.routes.len() as u32 - 1 }
     }
@@ -75,7 +73,7 @@ impl Router {
     /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`QuietRange`]
     /// revisions before they take it.
     pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, QuietRange)>) {
-        let Table { index, routes, routed, found } = &mut *lock(&self.0);
+        let Table { index, routes, routed, found } = &mut *self.0.lock();
         let (before, last) = (*routed, batch.last_revision());
         *routed = last;
         let mut deliver = |number: usize, route: &mut RouteState| {
@@ -123,7 +121,7 @@ impl Route {
 
     /// Returns the last revision that was routed without regard to the target.
     pub(super) fn announce(&self, target: &WatchTarget) -> i64 {
-        let Table { index, routes, routed, .. } = &mut *lock(&self.table);
+        let Table { index, routes, routed, .. } = &mut *self.table.lock();
         let (route, ranges) = (&mut routes[self.number as usize], usize::from(target.is_range()));
         if route.ranges + ranges > RANGES_MAX {
             route.unindexed += 1;
@@ -135,7 +133,7 @@ impl Route {
     }
 
     pub(super) fn withdraw(&self, target: &WatchTarget) {
-        let Table { index, routes, .. } = &mut *lock(&self.table);
+        let Table { index, routes, .. } = &mut *self.table.lock();
         let route = &mut routes[self.number as usize];
         match index.members(target).iter().position(|number| *number == self.number) {
             Some(slot) => {
@@ -148,7 +146,7 @@ impl Route {
 
     /// The revisions since the last batch for this route. It gets all further batches up to `awaited`.
     pub(super) fn quiet(&self, awaited: i64) -> QuietRange {
-        let Table { routes, routed, .. } = &mut *lock(&self.table);
+        let Table { routes, routed, .. } = &mut *self.table.lock();
         let route = &mut routes[self.number as usize];
         route.awaited = route.awaited.max(awaited);
         QuietRange(route.concerned, *routed)

@@ -162,7 +162,9 @@ fn held_cost(output: &StreamResponse) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
+
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::watch::stored::StoredPlan;
@@ -175,14 +177,14 @@ mod tests {
 
     impl QueueMemory for Memory {
         fn try_set(&mut self, bytes: usize) -> bool {
-            self.0.lock().unwrap().push(bytes);
+            self.0.lock().push(bytes);
             bytes <= 6000
         }
     }
 
     impl Memory {
         fn take_requests(&self) -> Vec<usize> {
-            std::mem::take(&mut self.0.lock().unwrap())
+            std::mem::take(&mut self.0.lock())
         }
     }
 

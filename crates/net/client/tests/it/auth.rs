@@ -79,7 +79,7 @@ fn a_login_where_authentication_is_off_is_made_good_when_it_comes_on() {
         let client = user(&fake, "secret");
         client.login().await.unwrap();
         put(&client).await.unwrap();
-        fake.script.lock().unwrap().password = Some("secret".into());
+        fake.script.lock().password = Some("secret".into());
         put(&client).await.unwrap();
         assert_eq!(logins(&fake), 2);
     });
@@ -91,9 +91,9 @@ fn writes_and_reads_are_repeated_with_a_new_token() {
         let fake = Fake::start(guarded(Script::default())).await;
         let client = user(&fake, "secret");
         put(&client).await.unwrap();
-        fake.script.lock().unwrap().valid = None;
+        fake.script.lock().valid = None;
         put(&client).await.unwrap();
-        fake.script.lock().unwrap().failures = [
+        fake.script.lock().failures = [
             Status::invalid_argument("etcdserver: revision of auth store is old"),
             Status::invalid_argument("etcdserver: revision of auth store is old"),
         ]
@@ -110,7 +110,7 @@ fn a_changed_password_ends_the_calls() {
         let client = user(&fake, "secret");
         put(&client).await.unwrap();
         {
-            let mut script = fake.script.lock().unwrap();
+            let mut script = fake.script.lock();
             script.valid = None;
             script.password = Some("other".into());
         }
@@ -157,11 +157,11 @@ fn a_watch_whose_token_is_refused_is_created_again() {
         let fake = Fake::start(guarded(Script { watches: [vec![event()]].into(), ..Script::default() })).await;
         let client = user(&fake, "secret");
         client.login().await.unwrap();
-        fake.script.lock().unwrap().valid = None;
+        fake.script.lock().valid = None;
         let mut watch = client.watch(WatchCreateRequest::default());
         assert_eq!(watch.next().await.unwrap().unwrap().events.len(), 1);
         assert!(logins(&fake) > 1);
-        fake.script.lock().unwrap().password = Some("other".into());
+        fake.script.lock().password = Some("other".into());
         let denied = user(&fake, "secret").watch(WatchCreateRequest::default()).next().await.unwrap().unwrap_err();
         assert_eq!(denied.to_string(), FAILED);
     });
@@ -173,7 +173,7 @@ fn a_renewal_whose_token_is_refused_is_sent_again() {
         let fake = Fake::start(guarded(Script { ttls: [5].into(), ..Script::default() })).await;
         let client = user(&fake, "secret");
         client.login().await.unwrap();
-        fake.script.lock().unwrap().valid = None;
+        fake.script.lock().valid = None;
         assert_eq!(keep_alive_once(&client, 7).await.unwrap().ttl, 5);
         assert!(logins(&fake) > 1);
     });

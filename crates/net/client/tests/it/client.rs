@@ -1,10 +1,11 @@
 //! Tests with a mock server: failover, retries, deadlines, watches and leases.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::fake::{Fake, Script, config, dead};
 use client::{Client, Config, Error, keep_alive_once, methods};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::{Event, KeyValue};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -130,10 +131,10 @@ fn reads_are_repeated_while_the_service_is_unavailable_and_each_failure_is_told(
         let told: Arc<Mutex<Vec<(u32, String)>>> = Arc::default();
         let log = told.clone();
         let observer: client::AttemptObserver =
-            Arc::new(move |refusal| log.lock().unwrap().push((refusal.attempt, refusal.text.clone())));
+            Arc::new(move |refusal| log.lock().push((refusal.attempt, refusal.text.clone())));
         let client = Client::new(Config { observer: Some(observer), ..config(&[fake.address]) }).unwrap();
         client.until(soon()).call(&methods::RANGE, get()).await.unwrap();
-        let told = told.lock().unwrap();
+        let told = told.lock();
         assert_eq!(told[0], (0, "rpc error: code = Unavailable desc = etcdserver: leader changed".into()));
         assert_eq!((told.len(), told[1].0), (2, 1));
     });

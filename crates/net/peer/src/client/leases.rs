@@ -4,12 +4,13 @@
 //! gets one request for each lease, as in etcd.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Method, Response, StatusCode};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -47,12 +48,6 @@ struct RouteState {
     is_etcd: bool,
 }
 
-impl Route {
-    fn state(&self) -> MutexGuard<'_, RouteState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl PeerClient {
     /// Renews a lease through the leader at `url`. Returns the new TTL in seconds.
     pub async fn lease_renew(&self, url: &str, id: i64, timeout: Duration) -> Result<i64, CallError<LeaseError>> {
@@ -86,7 +81,7 @@ impl PeerClient {
     }
 
     fn route(&self, url: &str) -> Arc<Route> {
-        let mut routes = self.lease_routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut routes = self.lease_routes.lock();
         let route = routes.entry(url.to_owned()).or_insert_with(|| {
             let batch_permits = Semaphore::new(BATCHES_MAX);
             let single_permits = Semaphore::new(IDLE_CONNECTIONS_MAX);
@@ -100,7 +95,7 @@ impl PeerClient {
         let route = self.route(url);
         let (sender, outcome) = oneshot::channel();
         {
-            let mut state = route.state();
+            let mut state = route.state.lock();
             if state.batch_refused_at.is_some_and(|at| at.elapsed() < BATCH_PAUSE) {
                 return Ok(renewals::ASK_ALONE);
             }
@@ -119,7 +114,7 @@ impl PeerClient {
         tokio::task::yield_now().await;
         let _permit = route.batch_permits.acquire().await;
         let (ids, senders): (Vec<_>, Vec<_>) = {
-            let mut state = route.state();
+            let mut state = route.state.lock();
             let count = state.waiting.len().min(renewals::LEASES_MAX);
             // The callers of the others have given up.
             state.waiting.drain(..count).filter(|(_, sender)| !sender.is_closed()).unzip()
@@ -141,7 +136,7 @@ impl PeerClient {
         let response = self.request(url, Method::POST, renewals::PATH, body, HeaderMap::new(), BATCH_TIMEOUT).await?;
         // Mostly 404, but a proxy between the members may refuse an unknown path with another status.
         if response.status() != StatusCode::OK {
-            route.state().batch_refused_at = Some(Instant::now());
+            route.state.lock().batch_refused_at = Some(Instant::now());
             return Ok(vec![renewals::ASK_ALONE; count]);
         }
         let numbers = renewals::decode(response.body()).filter(|numbers| numbers.len() == count);
@@ -161,12 +156,12 @@ impl PeerClient {
         let request = async {
             // A member of Quorate limits the connections of all followers together, and raft shares that limit. So it
             // gets half as many.
-            let weight = if route.state().is_etcd { 1 } else { 2 };
+            let weight = if route.state.lock().is_etcd { 1 } else { 2 };
             let _permits = route.single_permits.acquire_many(weight).await;
             self.request(url, Method::POST, path, body, headers, timeout).await
         };
         let response = within(url, timeout, request).await??;
-        route.state().is_etcd = !response.headers().contains_key(headers::REQUESTS_AHEAD);
+        route.state.lock().is_etcd = !response.headers().contains_key(headers::REQUESTS_AHEAD);
         let text = || String::from_utf8_lossy(response.body()).trim().to_owned();
         match response.status() {
             // If a member has no such path, the text is a different one.

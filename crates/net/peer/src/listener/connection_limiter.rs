@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
 
 use crate::transport::TransportContext;
 
@@ -20,7 +22,7 @@ pub(super) struct ConnectionPermit {
 }
 
 fn lock(shared: &TransportContext) -> MutexGuard<'_, ConnectionLimiter> {
-    shared.connection_limiter.lock().unwrap_or_else(PoisonError::into_inner)
+    shared.connection_limiter.lock()
 }
 
 /// Counts a new connection. Returns `None` if a limit is reached.

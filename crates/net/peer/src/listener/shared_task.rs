@@ -1,5 +1,7 @@
 //! The work on a connection, which other threads may do in place of its task.
 
+#![expect(clippy::disallowed_types, reason = "poisoning keeps other threads from polling a future that has panicked")]
+
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Waker};
 

@@ -1,12 +1,11 @@
 //! The handler for the steps of [`crate::wire::pieces`]. It feeds the handler of whole snapshots, which outlives the
 //! connections.
 
-use std::sync::{MutexGuard, PoisonError};
-
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use parking_lot::MutexGuard;
 use tokio::sync::{mpsc, watch};
 
 use super::response::{self, Response};
@@ -27,7 +26,7 @@ pub(crate) struct Transfer {
 }
 
 fn current(context: &RequestContext) -> MutexGuard<'_, Option<Transfer>> {
-    context.shared.transfer.lock().unwrap_or_else(PoisonError::into_inner)
+    context.shared.transfer.lock()
 }
 
 /// `rest` is the end of the path.

@@ -25,9 +25,10 @@ mod urls;
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use proto::peer::Program;
 use proto::raftpb::{Message, MessageType};
 use tokio::sync::{Notify, oneshot};
@@ -63,10 +64,6 @@ pub(crate) struct Peer {
     /// Ends the snapshot that is being sent.
     end_snapshot: Mutex<Option<oneshot::Sender<()>>>,
     tasks: Mutex<JoinSet<()>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Peer {
@@ -120,7 +117,7 @@ impl Peer {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         while let Some(ended) = tasks.try_join_next() {
             log_panic(ended);
         }
@@ -133,12 +130,12 @@ impl Peer {
         if self.is_member() {
             tracing::info!("remote-peer-id" = remote_peer_id, "stopping remote peer");
         }
-        lock(&self.tasks).abort_all();
+        self.tasks.lock().abort_all();
         if self.is_member() {
             StreamKind::ALL.into_iter().for_each(|kind| self.stop_streams(kind));
         }
         log_link!(info, self, "stopped HTTP pipelining with remote peer");
-        let change = lock(&self.activity).clear();
+        let change = self.activity.lock().clear();
         self.report_change(change, &"this member has ended the connections");
         if self.is_member() {
             tracing::info!("remote-peer-id" = remote_peer_id, "stopped remote peer");
@@ -170,7 +167,7 @@ impl Peer {
     }
 
     pub fn urls(&self) -> MutexGuard<'_, Urls> {
-        lock(&self.urls)
+        self.urls.lock()
     }
 
     /// Replaces the URLs. Returns whether they have changed.
@@ -183,7 +180,7 @@ impl Peer {
     }
 
     pub fn active_since(&self) -> Option<Instant> {
-        lock(&self.activity).since()
+        self.activity.lock().since()
     }
 
     /// Queues a message: an append for the append stream, others for the message stream. Appends also use the message
@@ -192,12 +189,12 @@ impl Peer {
         clear_local_fields(&mut message);
         let append = message.msg_type == MessageType::MsgApp as i32;
         if append {
-            let mut stream_queue = lock(&self.append);
+            let mut stream_queue = self.append.lock();
             if stream_queue.is_open() {
                 return stream_queue.push(message);
             }
         }
-        let mut stream_queue = lock(&self.message);
+        let mut stream_queue = self.message.lock();
         let is_bound = message.msg_type == MessageType::MsgProp as i32 && message.term != 0;
         if is_bound && !stream_queue.takes_bound_proposals() {
             // Its sender may propose it again, so it must not reach a program that ignores its term.
@@ -236,8 +233,8 @@ impl Peer {
 
     fn stream_queue(&self, kind: StreamKind) -> MutexGuard<'_, StreamQueue> {
         match kind {
-            StreamKind::Append => lock(&self.append),
-            StreamKind::Message => lock(&self.message),
+            StreamKind::Append => self.append.lock(),
+            StreamKind::Message => self.message.lock(),
         }
     }
 
@@ -266,12 +263,12 @@ impl Peer {
     }
 
     fn record_stream(&self, direction: Direction, kind: StreamKind, open: bool, reason: &dyn Display) {
-        let change = lock(&self.activity).set_stream(direction, kind, open);
+        let change = self.activity.lock().set_stream(direction, kind, open);
         self.report_change(change, reason);
     }
 
     fn record_post(&self, outcome: Result<(), &dyn Display>) {
-        let change = lock(&self.activity).set_post_result(outcome.is_ok());
+        let change = self.activity.lock().set_post_result(outcome.is_ok());
         self.report_change(change, outcome.err().unwrap_or(&""));
     }
 

@@ -1,8 +1,8 @@
 //! The queue of messages to post, shared by several workers.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use proto::raftpb::Message;
 use tokio::sync::Notify;
 
@@ -25,7 +25,7 @@ impl PipelineQueue {
     /// Adds a message. A message above the size limit is accepted if the queue is empty.
     pub fn push(&self, message: Message) -> Result<(), QueueFull> {
         let memory_bytes = memory_bytes(&message);
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         let (queue, bytes) = &mut *pending;
         if (queue.len() >= self.messages_max || *bytes + memory_bytes > self.bytes_max) && !queue.is_empty() {
             return Err(QueueFull);
@@ -47,7 +47,7 @@ impl PipelineQueue {
     }
 
     fn try_pop(&self) -> Option<Message> {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         let message = pending.0.pop_front()?;
         pending.1 -= memory_bytes(&message);
         if !pending.0.is_empty() {

@@ -16,8 +16,8 @@ use proto::raftpb::Message;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
+use super::Peer;
 use super::snapshot_pieces::Transfer;
-use super::{Peer, lock};
 use crate::codec::encode_snapshot_message;
 use crate::host::SnapshotSource;
 use crate::transport::TransportContext;
@@ -75,7 +75,7 @@ impl Peer {
         permit: OwnedSemaphorePermit,
     ) {
         let (peer, (end, replaced)) = (self.clone(), oneshot::channel());
-        if let Some(end_earlier) = lock(&self.end_snapshot).replace(end) {
+        if let Some(end_earlier) = self.end_snapshot.lock().replace(end) {
             let _already_ended = end_earlier.send(());
         }
         self.spawn(async move {

@@ -1,9 +1,9 @@
 //! The queue of commands for the transport's thread. Adding a command never blocks.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netio::Accepted;
+use parking_lot::Mutex;
 use proto::etcdserverpb::Member;
 use proto::raftpb::Message;
 use tokio::sync::Notify;
@@ -54,13 +54,9 @@ impl Inbox {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a command. Returns it if the inbox is closed.
     pub fn push(&self, command: Command) -> Result<(), Box<Command>> {
-        let mut pending = self.lock();
+        let mut pending = self.pending.lock();
         if pending.closed {
             return Err(Box::new(command));
         }
@@ -76,13 +72,13 @@ impl Inbox {
 
     /// Whether all commands so far have been carried out.
     pub fn is_idle(&self) -> bool {
-        let pending = self.lock();
+        let pending = self.pending.lock();
         pending.is_awaited && pending.commands.is_empty() && !pending.closed
     }
 
     /// Closes the inbox and returns the remaining commands.
     pub fn close(&self) -> Vec<Command> {
-        let mut pending = self.lock();
+        let mut pending = self.pending.lock();
         pending.closed = true;
         std::mem::take(&mut pending.commands)
     }
@@ -90,7 +86,7 @@ impl Inbox {
     /// Adds messages, or drops them if the inbox is full.
     pub fn push_messages(&self, messages: Vec<Message>) {
         let bytes = messages.iter().map(memory_bytes).sum::<usize>();
-        let mut pending = self.lock();
+        let mut pending = self.pending.lock();
         let was_empty = pending.commands.is_empty() && pending.dropped.is_empty();
         if pending.closed {
             return;
@@ -115,7 +111,7 @@ impl Inbox {
     pub async fn recv(&self) -> Pending {
         loop {
             {
-                let mut pending = self.lock();
+                let mut pending = self.pending.lock();
                 if !pending.commands.is_empty() || !pending.dropped.is_empty() {
                     return std::mem::take(&mut pending);
                 }

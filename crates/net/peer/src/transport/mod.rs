@@ -5,11 +5,12 @@ mod inbox;
 mod peers;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use netio::Accepted;
+use parking_lot::Mutex;
 use proto::etcdserverpb::Member;
 use proto::raftpb::Message;
 use state::Version;

@@ -1,7 +1,7 @@
 //! The table of peers, and the routing of messages to and from them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
@@ -20,13 +20,9 @@ use crate::peer::{Peer, SnapshotReport, Urls};
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl TransportContext {
-    fn peers(&self) -> MutexGuard<'_, Peers> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The peer with this ID, which may be a remote.
     pub fn peer(&self, id: u64) -> Option<Arc<Peer>> {
-        self.peers().get(&id).cloned()
+        self.peers.lock().get(&id).cloned()
     }
 
     /// The member with this ID.
@@ -36,11 +32,11 @@ impl TransportContext {
 
     /// The URLs of all peers, remotes included.
     pub fn all_urls(&self) -> Vec<String> {
-        self.peers().values().flat_map(|peer| peer.urls().to_strings()).collect()
+        self.peers.lock().values().flat_map(|peer| peer.urls().to_strings()).collect()
     }
 
     pub fn status(&self) -> Vec<PeerStatus> {
-        let peers = self.peers();
+        let peers = self.peers.lock();
         let members = peers.values().filter(|peer| peer.is_member());
         members.map(|peer| PeerStatus { id: peer.id, active_since: peer.active_since() }).collect()
     }
@@ -48,7 +44,7 @@ impl TransportContext {
     /// Sets the member list. `tasks` disconnects removed members after [`DRAIN_TIME`].
     pub fn set_members(self: &Arc<TransportContext>, members: &[Member], tasks: &mut JoinSet<()>) {
         let (listed, removed) = {
-            let mut peers = self.peers();
+            let mut peers = self.peers.lock();
             let stays = |id: &u64, peer: &Peer| {
                 let listed = members.iter().any(|member| member.id == *id);
                 // A remote is kept, because the member list that contains it may still arrive.
@@ -98,7 +94,7 @@ impl TransportContext {
         let urls = Urls::new(id, urls);
         let remote_peer_urls = urls.to_strings();
         let evicted = {
-            let mut peers = self.peers();
+            let mut peers = self.peers.lock();
             if peers.contains_key(&id) || urls.current().is_none() {
                 return;
             }
@@ -154,7 +150,7 @@ impl TransportContext {
     /// Must follow [`TransportContext::dispatch`], once for any number of calls.
     pub fn write_streams(&self) {
         // Without the lock, because a stream that fails calls the host.
-        let peers: Vec<Arc<Peer>> = self.peers().values().cloned().collect();
+        let peers: Vec<Arc<Peer>> = self.peers.lock().values().cloned().collect();
         peers.iter().for_each(|peer| peer.write_streams());
     }
 
@@ -176,13 +172,13 @@ impl TransportContext {
 
     /// Stops all peers.
     pub fn stop_peers(&self) {
-        let peers = std::mem::take(&mut *self.peers());
+        let peers = std::mem::take(&mut *self.peers.lock());
         peers.values().for_each(|peer| peer.stop());
     }
 
     /// Requests the versions of all other members concurrently. Tries the URLs of a member one after the other.
     pub async fn request_versions(self: Arc<TransportContext>) -> Vec<(u64, Option<Version>)> {
-        let members: Vec<Arc<Peer>> = self.peers().values().filter(|peer| peer.is_member()).cloned().collect();
+        let members: Vec<Arc<Peer>> = self.peers.lock().values().filter(|peer| peer.is_member()).cloned().collect();
         let mut requests = JoinSet::new();
         for peer in members {
             let client = PeerClient::with(self.http_client.clone());

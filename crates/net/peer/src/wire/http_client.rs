@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use proto::reports::link_facts::Cause;
 use tls::RefusedCertificate;
 use tokio::time::Instant;
@@ -189,7 +190,7 @@ impl HttpClient {
     }
 
     fn take_idle(&self, url: &PeerUrl) -> Option<SendRequest<RequestBody>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let kept = idle.get_mut(&pool_key(url))?;
         while let Some(IdleConnection { sender, since }) = kept.pop() {
             if since.elapsed() < IDLE_TIMEOUT && !sender.is_closed() {
@@ -204,7 +205,7 @@ impl HttpClient {
         if sender.is_closed() {
             return;
         }
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let kept = idle.entry(pool_key(url)).or_default();
         kept.retain(|idle| idle.since.elapsed() < IDLE_TIMEOUT);
         if kept.len() < IDLE_CONNECTIONS_MAX {
@@ -256,7 +257,7 @@ mod tests {
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            *connections.lock().unwrap() += 1;
+            *connections.lock() += 1;
             tokio::spawn(async move {
                 let mut head = [0; 1024];
                 while stream.read(&mut head).await.is_ok_and(|read| read > 0) {
@@ -280,7 +281,7 @@ mod tests {
             tokio::time::advance(Duration::from_secs(pause_secs)).await;
             tokio::time::resume();
             client.request(&url, request.clone(), 0, Duration::from_secs(60)).await.unwrap();
-            assert_eq!(*connections.lock().unwrap(), expected, "after {pause_secs} s");
+            assert_eq!(*connections.lock(), expected, "after {pause_secs} s");
         }
     }
 }

@@ -54,7 +54,7 @@ fn check(
 fn stream_requests_are_refused_with_the_responses_of_etcd() {
     let peer = TestPeer::start(1);
     peer.transport.set_members(&[member(1, &peer.url)]);
-    peer.host.removed.lock().unwrap().insert(9);
+    peer.host.removed.lock().insert(9);
     let stream = |path: &str, overrides: &[(&str, &str)], status, text: &str| {
         let head = check(&peer, "GET", path, overrides, b"", status, &format!("{text}\n"));
         assert!(head.contains("x-etcd-cluster-id: c1") && head.contains("x-server-version: 3.7.1"), "{head}");
@@ -127,7 +127,7 @@ fn messages_are_refused_with_the_responses_of_etcd() {
     let entry = |index| Entry { term: 5, index, ..Entry::default() };
     let gap = Message { msg_type: MessageType::MsgApp.into(), entries: vec![entry(1), entry(3)], ..valid.clone() };
     post(&gap, &[], 204, "");
-    peer.host.removed.lock().unwrap().insert(2);
+    peer.host.removed.lock().insert(2);
     post(&valid, &[], 500, refused);
     peer.host.inspect(|recorded| assert_eq!(recorded.messages, [valid]));
 }

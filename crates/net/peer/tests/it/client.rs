@@ -28,7 +28,7 @@ fn members_versions_and_downgrades_are_reported() {
         let fetcher = fetcher();
         let url = &peers[0].url;
         let fetched = fetcher.members(url, TIMEOUT).await.unwrap();
-        assert_eq!((fetched.cluster, &fetched.members), (CLUSTER, &*peers[0].host.members.lock().unwrap().clone()));
+        assert_eq!((fetched.cluster, &fetched.members), (CLUSTER, &*peers[0].host.members.lock().clone()));
         let version = fetcher.version(url, TIMEOUT).await.unwrap();
         assert_eq!((version.server.to_string(), version.cluster), ("3.7.1".to_owned(), Some(Version::V3_5)));
         assert!(!fetcher.downgrade_enabled(url, TIMEOUT).await.unwrap());

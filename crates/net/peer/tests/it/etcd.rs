@@ -330,7 +330,7 @@ impl SnapshotSource for DatabaseParts {
 fn send_database_to(binary: &Path, peer: &TestPeer, cluster: &[(&str, &str)], ids: &[u64]) {
     let mut members: Vec<_> = ids.iter().zip(cluster).map(|(id, (_, url))| member(*id, url)).collect();
     members.sort_by_key(|member| member.id);
-    *peer.host.members.lock().unwrap() = Arc::new(members);
+    *peer.host.members.lock() = Arc::new(members);
     let (snapshot, database) = peer.host.inspect(|recorded| {
         let snapshot = recorded.messages.iter().find(|m| m.msg_type == MessageType::MsgSnap as i32).cloned();
         (snapshot.unwrap(), recorded.saved[0].clone())

@@ -100,7 +100,7 @@ fn snapshots_that_cannot_be_sent_are_reported() {
     // A snapshot without its database can't be sent.
     peers[0].transport.send(vec![snapshot(1, 2)]);
     peers[0].host.wait("the report", |recorded| (recorded.reports.last() == Some(&(2, true))).then_some(()));
-    peers[1].host.removed.lock().unwrap().insert(1);
+    peers[1].host.removed.lock().insert(1);
     peers[0].transport.send_snapshot(snapshot(1, 2), none());
     peers[0].host.wait("the third report", |recorded| (recorded.reports.len() == 3).then_some(()));
     peers[0].host.inspect(|recorded| assert_eq!(recorded.reports.last(), Some(&(2, true))));
@@ -213,7 +213,7 @@ fn invalid_snapshots_are_refused_with_the_responses_of_etcd() {
     let other = encode(&snapshot(2, 7));
     refused(post(&peer, 2, other.len(), &other), "500", "failed to process raft message (");
     refused(post(&peer, 3, whole.len(), &whole), "500", "failed to process raft message (");
-    peer.host.removed.lock().unwrap().insert(2);
+    peer.host.removed.lock().insert(2);
     refused(post(&peer, 2, whole.len(), &whole), "500", "failed to process raft message (");
     peer.host.inspect(|recorded| {
         assert!(recorded.saved.is_empty() && recorded.messages.is_empty() && recorded.cancelled == 0)

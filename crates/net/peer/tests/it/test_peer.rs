@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use peer::*;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
 use proto::raftpb::Message;
@@ -52,7 +53,7 @@ pub struct TestHost {
 
 impl TestHost {
     fn record<T>(&self, change: impl FnOnce(&mut Recorded) -> T) -> T {
-        let outcome = change(&mut self.recorded.lock().unwrap());
+        let outcome = change(&mut self.recorded.lock());
         self.changed.notify_all();
         outcome
     }
@@ -61,14 +62,14 @@ impl TestHost {
     #[track_caller]
     pub fn wait<T>(&self, what: &str, mut find: impl FnMut(&mut Recorded) -> Option<T>) -> T {
         let deadline = Instant::now() + TIMEOUT;
-        let mut recorded = self.recorded.lock().unwrap();
+        let mut recorded = self.recorded.lock();
         loop {
             if let Some(found) = find(&mut recorded) {
                 return found;
             }
             let left = deadline.checked_duration_since(Instant::now());
             let left = left.unwrap_or_else(|| panic!("waited in vain for: {what}"));
-            recorded = self.changed.wait_timeout(recorded, left).unwrap().0;
+            self.changed.wait_for(&mut recorded, left);
         }
     }
 
@@ -78,7 +79,7 @@ impl TestHost {
     }
 
     pub fn inspect<T>(&self, inspect: impl FnOnce(&mut Recorded) -> T) -> T {
-        inspect(&mut self.recorded.lock().unwrap())
+        inspect(&mut self.recorded.lock())
     }
 }
 
@@ -168,10 +169,10 @@ impl Host for HostHandle {
         self.0.record(|recorded| recorded.removed_self = true);
     }
     fn is_removed(&self, id: u64) -> bool {
-        self.0.removed.lock().unwrap().contains(&id)
+        self.0.removed.lock().contains(&id)
     }
     fn members(&self) -> Arc<Vec<Member>> {
-        self.0.members.lock().unwrap().clone()
+        self.0.members.lock().clone()
     }
     fn versions(&self) -> Versions {
         Versions { server: Version { major: 3, minor: 7, patch: 1 }, cluster: Some(Version::V3_5), storage: None }
@@ -320,7 +321,7 @@ impl TestPeer {
     pub fn introduce(peers: &[TestPeer]) {
         let members: Vec<Member> = peers.iter().map(|peer| member(peer.id, &peer.url)).collect();
         for peer in peers {
-            *peer.host.members.lock().unwrap() = Arc::new(members.clone());
+            *peer.host.members.lock() = Arc::new(members.clone());
             peer.transport.set_members(&members);
         }
     }

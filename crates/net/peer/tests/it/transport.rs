@@ -120,7 +120,7 @@ fn a_restarted_member_is_connected_again() {
 #[test]
 fn a_removed_member_learns_of_its_removal() {
     let peers = TestPeer::cluster(&[1, 2]);
-    peers[0].host.removed.lock().unwrap().insert(2);
+    peers[0].host.removed.lock().insert(2);
     peers[0].transport.set_members(&[member(1, &peers[0].url)]);
     peers[0].host.wait_connected(2, false);
     peers[1].host.wait("the end", |recorded| recorded.removed_self.then_some(()));

@@ -1,10 +1,10 @@
 //! Keeps the members up to date with DNS, and with the cluster's member list.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use memory_budget::Account;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::MemberListResponse;
@@ -38,7 +38,7 @@ impl RecentCaller {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Caller>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

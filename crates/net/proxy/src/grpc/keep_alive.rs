@@ -4,11 +4,12 @@
 //! client. A member responds in the order of the requests.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use client::streams;
 use futures_util::{Stream, StreamExt};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -53,7 +54,7 @@ impl KeepAliveStreams {
     }
 
     fn renewal_sender(&self, caller: &Caller) -> Arc<RenewalSender> {
-        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.streams.lock();
         if let Some(sender) = streams.get(caller).and_then(Weak::upgrade) {
             return sender;
         }

@@ -1,8 +1,8 @@
 //! The newest response header that the proxy has seen. Its revision is the latest that a client can know.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use proto::etcdserverpb::ResponseHeader;
 
 use super::relay::response_header;
@@ -22,10 +22,6 @@ struct Seen {
 }
 
 impl LatestHeader {
-    fn lock(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Reads the header of an encoded response, of which the beginning is sufficient.
     pub fn observe(&self, message: &[u8]) {
         if let Some(header) = response_header(message) {
@@ -42,7 +38,7 @@ impl LatestHeader {
         if header.revision == 0 {
             return;
         }
-        let mut seen = self.lock();
+        let mut seen = self.0.lock();
         let is_obsolete = seen.at.is_none_or(|at| now.duration_since(at) > LAG_MAX);
         if header.revision >= seen.header.revision || is_obsolete {
             *seen = Seen { header: *header, at: Some(now) };
@@ -50,12 +46,12 @@ impl LatestHeader {
     }
 
     pub fn revision(&self) -> i64 {
-        self.lock().header.revision
+        self.0.lock().header.revision
     }
 
     /// The header for responses that the proxy itself creates.
     pub fn header(&self) -> ResponseHeader {
-        self.lock().header
+        self.0.lock().header
     }
 }
 

@@ -4,12 +4,13 @@
 //! another one serves. `probe` keeps the health up to date.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use client::{Client, Config, Error};
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use proto::errors::ClientError;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -67,16 +68,16 @@ impl Member {
     }
 
     pub fn health(&self) -> Health {
-        *lock(&self.health)
+        *self.health.lock()
     }
 
     /// The call must keep the client until it ends.
     pub fn client_for(&self, owner: &Owner, span: Span) -> Arc<Client> {
-        lock(&self.connections).take(owner, span, || self.own_client.with_new_connections(self.address))
+        self.connections.lock().take(owner, span, || self.own_client.with_new_connections(self.address))
     }
 
     pub fn close_idle_connections(&self) {
-        lock(&self.connections).close_idle();
+        self.connections.lock().close_idle();
     }
 }
 
@@ -135,7 +136,7 @@ impl Members {
     }
 
     pub fn report(&self, member: &Member, health: Health) {
-        let before = std::mem::replace(&mut *lock(&member.health), health);
+        let before = std::mem::replace(&mut *member.health.lock(), health);
         if before != health {
             let (endpoint, address) = (member.endpoint(), member.address);
             tracing::debug!(endpoint, ?address, ?health, "the health of a member has changed");
@@ -183,8 +184,4 @@ impl Members {
         }
         Ok(())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

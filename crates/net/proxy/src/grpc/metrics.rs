@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use http::HeaderMap;
 use memory_budget::Ledger;
+use parking_lot::Mutex;
 use tonic::Code;
 
 use proto::calls::{Method, Row};
@@ -65,7 +66,7 @@ impl Metrics {
     }
 
     fn update(&self, method: Method, change: impl FnOnce(&mut CallCounts)) {
-        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut calls = self.calls.lock();
         change(calls.entry([method.flow().label(), method.row().service, method.row().short_name]).or_default());
     }
 
@@ -106,7 +107,7 @@ impl Metrics {
     }
 
     fn calls_page(&self, out: &mut String) {
-        let calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        let calls = self.calls.lock();
         let labels = |[kind, service, name]: &[&str; 3]| {
             format!("grpc_method=\"{name}\",grpc_service=\"{service}\",grpc_type=\"{kind}\"")
         };

@@ -10,12 +10,13 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{Shared, WeakShared};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::request_op::Request;
@@ -139,7 +140,7 @@ pub struct InvalidateOnDrop<'a> {
 
 impl Drop for InvalidateOnDrop<'_> {
     fn drop(&mut self) {
-        let mut state = self.cache.lock();
+        let mut state = self.cache.state.lock();
         if state.responses.is_empty() && state.pending.is_empty() {
             return;
         }
@@ -185,10 +186,6 @@ impl RangeCache {
         Arc::new(RangeCache { state: Mutex::default(), upstream, metrics, serializable_ordering })
     }
 
-    fn lock(&self) -> MutexGuard<'_, CacheState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The caller must hold the returned guard while the change is in progress.
     pub fn invalidate_on_drop(&self, method: Method, message: &Bytes) -> InvalidateOnDrop<'_> {
         InvalidateOnDrop { cache: self, method, message: message.clone() }
@@ -198,7 +195,7 @@ impl RangeCache {
     pub async fn range(self: &Arc<Self>, call: &Call, request: RangeRequest) -> Result<Bytes, Status> {
         let cache_key = CacheKey { caller: call.caller(), request: call.message.clone() };
         let shared_range = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.evict(Instant::now());
             self.metrics.set_cached_responses(state.responses.len());
             let min_revision = if self.serializable_ordering { self.upstream.latest_header.revision() } else { 0 };
@@ -265,7 +262,7 @@ impl RangeCache {
     }
 
     fn store(&self, cache_key: CacheKey, number: u64, response: Option<&Bytes>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // If a change has invalidated this read, or a later one has replaced it, its response is not cached.
         let Some(pending) = state.pending.remove(&cache_key) else { return };
         if pending.number != number {

@@ -1,11 +1,11 @@
 //! The members that clients see: this proxy, or all proxies that have registered under the same prefix.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, KeepAlive, methods};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseRevokeRequest, Member, MemberListResponse, PutRequest, RangeRequest, WatchCreateRequest,
 };
@@ -85,7 +85,7 @@ impl ProxyMembers {
     pub fn list(&self) -> MemberListResponse {
         let members = match self.registration {
             None => vec![self.own.clone()],
-            Some(_) => self.registered.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect(),
+            Some(_) => self.registered.lock().values().cloned().collect(),
         };
         MemberListResponse { header: None, members }
     }
@@ -169,7 +169,7 @@ impl ProxyMembers {
         let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
         let found = client.call(&methods::RANGE, all).await?;
         let members = found.kvs.iter().filter_map(|kv| Some((kv.key.clone(), decode_entry(kv)?))).collect();
-        *self.registered.lock().unwrap_or_else(PoisonError::into_inner) = members;
+        *self.registered.lock() = members;
         let start_revision = found.header.map_or(0, |header| header.revision + 1);
         let mut watch = client.watch(WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
         while let Some(response) = watch.next().await {
@@ -180,7 +180,7 @@ impl ProxyMembers {
 
     fn apply_event(&self, kind: EventType, kv: Option<&KeyValue>) {
         let Some(kv) = kv else { return };
-        let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut registered = self.registered.lock();
         match decode_entry(kv).filter(|_| kind == EventType::Put) {
             Some(member) => drop(registered.insert(kv.key.clone(), member)),
             None => drop(registered.remove(&kv.key)),

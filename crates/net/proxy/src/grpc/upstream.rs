@@ -5,7 +5,7 @@
 //! errors.
 
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
 use tokio::sync::mpsc;
@@ -134,7 +135,7 @@ impl Upstream {
     }
 
     pub fn users(&self) -> MutexGuard<'_, Users> {
-        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+        self.users.lock()
     }
 
     /// Never ends.

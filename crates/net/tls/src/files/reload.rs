@@ -5,8 +5,10 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RwLock};
 
 use crate::error::SetupError;
 
@@ -72,14 +74,14 @@ impl<T> Reloadable<T> {
 
     pub fn get(&self) -> Arc<T> {
         match &self.current {
-            Value::Loaded(current) => current.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            Value::Loaded(current) => current.read().clone(),
             Value::Lazy(made) => LazyLock::force(made).clone(),
         }
     }
 
     fn set(&self, value: T) {
         if let Value::Loaded(current) = &self.current {
-            *current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(value);
+            *current.write() = Arc::new(value);
         }
     }
 }
@@ -95,7 +97,7 @@ trait Reload: Send + Sync {
 
 impl<T: Send + Sync> Reload for Reloadable<T> {
     fn reload_if_changed(&self) {
-        let mut last = self.fingerprints.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.fingerprints.lock();
         let current = fingerprints(&self.paths);
         if *last == current {
             return;

@@ -2,8 +2,9 @@
 //! handshake is aborted. That one is the most likely to be stalled, so a flood of silent connections mostly displaces itself.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The handshakes of a listener.
@@ -34,7 +35,7 @@ impl HandshakeLimiter {
 
     /// Counts a new handshake, and evicts the oldest if there are too many.
     pub fn acquire(&self) -> HandshakePermit<'_> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.active.len() >= self.max
             && let Some((_, oldest)) = state.active.pop_first()
         {
@@ -44,10 +45,6 @@ impl HandshakeLimiter {
         state.next += 1;
         state.active.insert(id, eviction.clone());
         HandshakePermit { limiter: self, id, eviction }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ActiveHandshakes> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -60,7 +57,7 @@ impl HandshakePermit<'_> {
 
 impl Drop for HandshakePermit<'_> {
     fn drop(&mut self) {
-        self.limiter.lock().active.remove(&self.id);
+        self.limiter.state.lock().active.remove(&self.id);
     }
 }
 
@@ -77,8 +74,8 @@ mod tests {
         let _third = limiter.acquire();
         let _fourth = limiter.acquire();
         first.evicted().await;
-        assert_eq!(limiter.lock().active.keys().copied().collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(limiter.state.lock().active.keys().copied().collect::<Vec<_>>(), [2, 3]);
         drop(first);
-        assert_eq!(limiter.lock().active.len(), 2);
+        assert_eq!(limiter.state.lock().active.len(), 2);
     }
 }

@@ -11,11 +11,12 @@ use self::destination::Destination;
 use self::writer::Writer;
 use audit::{Event, Level, OnFailure, Outcome, Policy, Request, SHORT_LINE_BYTES};
 use config::{AuditConfig, go_io_text};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use proto::quoratepb::AuditStatusResponse;
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::logging;
 use telemetry::metrics::Metrics;
@@ -114,11 +115,11 @@ impl Queue {
 
 impl Shared {
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     fn recent(&self) -> MutexGuard<'_, VecDeque<String>> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recent.lock()
     }
 
     fn stops(&self, request: &Request) -> bool {
@@ -230,8 +231,7 @@ impl AuditLog {
         let mut queue = self.shared.queue();
         queue.is_stopping = true;
         self.shared.has_lines.notify_one();
-        let waited = self.shared.has_stopped.wait_timeout_while(queue, STOP_TIMEOUT, |queue| !queue.has_stopped);
-        let (queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        self.shared.has_stopped.wait_while_for(&mut queue, |queue| !queue.has_stopped, STOP_TIMEOUT);
         if !queue.has_stopped {
             let lost = (queue.lines.len() + queue.taken.map_or(0, |(lines, _)| lines)) as u64 + queue.unreported;
             logging::error("failed to write the end of the audit log", &[("lost-lines", lost.into())]);

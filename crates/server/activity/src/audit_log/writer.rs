@@ -7,7 +7,7 @@ use crate::unix_nanos;
 use audit::{Chain, Notice, Resumed};
 use config::go_io_text;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use telemetry::logging;
 
@@ -68,7 +68,7 @@ impl Writer {
                 return None;
             }
             queue.is_writer_idle = true;
-            queue = self.shared.has_lines.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            self.shared.has_lines.wait(&mut queue);
         }
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES

@@ -13,10 +13,11 @@ use crate::TokenOptionsError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keys::{Signer, Verifier};
+use parking_lot::RwLock;
 use proto::errors::ClientError;
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use keys::KeyFiles;
@@ -76,12 +77,12 @@ impl Jwt {
 
     /// Verifies a token.
     pub fn read(&self, token: &str) -> Result<Claims, TokenError> {
-        let known = self.cached.read().unwrap_or_else(PoisonError::into_inner).get(token).cloned();
+        let known = self.cached.read().get(token).cloned();
         let claims = match known {
             Some(claims) => claims,
             None => {
                 let claims = self.verify(token)?;
-                let mut cached = self.cached.write().unwrap_or_else(PoisonError::into_inner);
+                let mut cached = self.cached.write();
                 if cached.len() >= CACHED_MAX {
                     cached.clear();
                 }

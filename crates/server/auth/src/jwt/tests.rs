@@ -156,7 +156,7 @@ fn the_token_cache_is_bounded() {
     let jwt = simplest(Method::Hs256);
     for revision in 0..CACHED_MAX as u64 + 10 {
         jwt.read(&jwt.sign("ann", revision).expect("signed")).expect("its own");
-        assert!(jwt.cached.read().expect("unpoisoned").len() <= CACHED_MAX);
+        assert!(jwt.cached.read().len() <= CACHED_MAX);
     }
 }
 

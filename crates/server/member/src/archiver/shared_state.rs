@@ -1,10 +1,10 @@
 //! The state of the archive, for the status call and the metrics.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use archive::{Marks, Status};
+use parking_lot::Mutex;
 use proto::quoratepb::ArchiveStatusResponse;
 
 use super::Destination;
@@ -55,24 +55,24 @@ impl SharedArchiveState {
     }
 
     pub(super) fn set_stepping(&self, is_stepping: bool) {
-        *self.step_began.lock().unwrap_or_else(PoisonError::into_inner) = is_stepping.then(|| self.clock.elapsed());
+        *self.step_began.lock() = is_stepping.then(|| self.clock.elapsed());
     }
 
     pub(super) fn set_status(&self, status: Status) {
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        *self.status.lock() = status;
     }
 
     pub(super) fn archived_index(&self) -> u64 {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).end.index
+        self.status.lock().end.index
     }
 
     pub(super) fn set_check_failure(&self, failure: Option<String>) {
-        *self.check_failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+        *self.check_failure.lock() = failure;
     }
 
     /// Returns the failure before.
     pub(super) fn replace_key_failure(&self, failure: Option<String>) -> Option<String> {
-        std::mem::replace(&mut self.key_failure.lock().unwrap_or_else(PoisonError::into_inner), failure)
+        std::mem::replace(&mut self.key_failure.lock(), failure)
     }
 
     /// Like [`SharedArchiveState::report`], after the writer has looked at the store again if that is quick.
@@ -110,15 +110,15 @@ impl SharedArchiveState {
 
     /// The lag is computed here, so that it also grows while the archiver waits for the store.
     pub fn report(&self) -> ArchiveReport {
-        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        status.error = status.error.or_else(|| self.key_failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
-        let began = *self.step_began.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut status = self.status.lock().clone();
+        status.error = status.error.or_else(|| self.key_failure.lock().clone());
+        let began = *self.step_began.lock();
         if let Some(taken) = began.map(|began| self.clock.elapsed() - began).filter(|taken| *taken > STEP_TIME_MAX) {
             status.error = Some(format!("the store has not answered for {} s", taken.as_secs()));
             status.is_restorable = false;
         }
         let lag = self.marks.age_after(status.end.index, super::now(self.clock)).unwrap_or_default();
-        let check_failure = self.check_failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let check_failure = self.check_failure.lock().clone();
         ArchiveReport { status, lag, check_failure }
     }
 }

@@ -1,8 +1,9 @@
 //! Values for the metrics page that no view and no status holds.
 
 use crate::pins::Pins;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -81,11 +82,11 @@ impl Gauges {
 
     /// Sets the members whose data differs from that of a majority. This member is also among them if no majority decides.
     pub fn set_differing_ids(&self, ids: Vec<u64>) {
-        *self.differing_ids.lock().unwrap_or_else(PoisonError::into_inner) = ids;
+        *self.differing_ids.lock() = ids;
     }
 
     pub fn differs(&self, member_id: u64) -> bool {
-        self.differing_ids.lock().unwrap_or_else(PoisonError::into_inner).contains(&member_id)
+        self.differing_ids.lock().contains(&member_id)
     }
 
     /// Sets whether lists of members differ, and no majority has this member's, as after a restore of the cluster without it.
@@ -116,12 +117,12 @@ impl Gauges {
     }
 
     pub(crate) fn set_committing(&self, is_committing: bool) {
-        *self.commit_began.lock().unwrap_or_else(PoisonError::into_inner) = is_committing.then(Instant::now);
+        *self.commit_began.lock() = is_committing.then(Instant::now);
     }
 
     /// For how long the current commit of the database has been running.
     pub fn commit_age(&self) -> Duration {
-        self.commit_began.lock().unwrap_or_else(PoisonError::into_inner).map_or(Duration::ZERO, |began| began.elapsed())
+        self.commit_began.lock().map_or(Duration::ZERO, |began| began.elapsed())
     }
 
     pub fn is_defragmenting(&self) -> bool {

@@ -1,9 +1,9 @@
 //! The statistics of `/v2/stats`, collected while the v2 API is served.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use parking_lot::{Mutex, MutexGuard};
 use proto::raftpb::{Message, MessageType};
 
 /// The number of messages that a rate is computed from, and the age of the last one beyond which the rate is zero.
@@ -98,7 +98,7 @@ impl V2Stats {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Records the current leader.

@@ -4,12 +4,13 @@
 //! disk can't end the process with SIGBUS.
 
 use disk::{File, Lock};
+use parking_lot::Mutex;
 use rustix::mm::{MapFlags, MremapFlags, ProtFlags, mlock, mmap, mremap, munmap};
 use std::ffi::c_void;
 use std::io;
 use std::path::Path;
 use std::ptr::null_mut;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use telemetry::logging;
 
 /// The database file, locked from its first sync on.
@@ -29,7 +30,7 @@ impl LockedPages {
     /// Adjusts the lock to the size of the file. Errs only if nothing can be locked; later failures are logged.
     fn adjust_lock(&self) -> io::Result<()> {
         let len = usize::try_from(self.inner.len()?).unwrap_or(usize::MAX);
-        let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pages = self.pages.lock();
         match &mut *pages {
             None if len > 0 => {
                 let refusal =

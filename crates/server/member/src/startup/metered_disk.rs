@@ -3,10 +3,11 @@
 
 use super::memory_lock::LockedPages;
 use disk::{Disk, File, Lock, Metadata, Open, RealDisk};
+use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::logging::lines;
 use telemetry::metrics::Metrics;
@@ -55,23 +56,19 @@ impl MeteredDisk {
     /// The time to open the database. Must be called after it is open.
     pub fn opened_db(&self) -> Duration {
         self.other_call();
-        self.opening().took.unwrap_or_default()
-    }
-
-    fn opening(&self) -> MutexGuard<'_, Opening> {
-        self.opening.lock().unwrap_or_else(PoisonError::into_inner)
+        self.opening.lock().took.unwrap_or_default()
     }
 
     /// A call for any other file ends the opening of the database.
     fn other_call(&self) {
-        let mut opening = self.opening();
+        let mut opening = self.opening.lock();
         if let (Some(began), None) = (opening.began, opening.took) {
             opening.took = Some(began.elapsed());
         }
     }
 
     fn db_call(&self) {
-        let mut opening = self.opening();
+        let mut opening = self.opening.lock();
         opening.began.get_or_insert_with(Instant::now);
     }
 }
@@ -216,7 +213,7 @@ impl File for SnapFile {
     forward!();
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        let truncated = *self.truncated.lock().unwrap_or_else(PoisonError::into_inner);
+        let truncated = *self.truncated.lock();
         self.metrics.snap_marshal.observe(truncated.elapsed());
         self.inner.write_all_at(offset, buf)
     }
@@ -234,7 +231,7 @@ impl File for SnapFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.inner.set_len(len)?;
-        *self.truncated.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.truncated.lock() = Instant::now();
         Ok(())
     }
 }

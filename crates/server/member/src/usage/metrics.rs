@@ -5,9 +5,10 @@ use super::report::{self, ReportRequest};
 use crate::context::MemberContext;
 use bytes::Bytes;
 use config::{PrefixMetricsConfig, ShowPrefixes};
+use parking_lot::Mutex;
 use proto::quoratepb::PrefixUsage;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::metrics::{PrefixMetrics, PrefixSeries, QuotaSeries};
 
@@ -41,7 +42,7 @@ impl MemberContext {
         let computing = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
             let values = self.compute_prefix_metrics();
-            *self.sharing.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner) = values;
+            *self.sharing.accounting.metrics.values.lock() = values;
             *stale_at = began + began.elapsed() * REUSE_FACTOR;
         });
         let _late = tokio::time::timeout(WAIT_MAX, computing).await;
@@ -49,7 +50,7 @@ impl MemberContext {
 
     /// The values of the last computation, without names if these must not be shown now.
     pub fn prefix_metrics(&self) -> PrefixMetrics {
-        let values = self.sharing.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner);
+        let values = self.sharing.accounting.metrics.values.lock();
         if self.shows_prefixes() {
             return values.clone();
         }

@@ -1,7 +1,7 @@
 //! The window in which writes are counted: the revisions that the store had in the last seconds.
 
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -14,7 +14,7 @@ pub struct WriteWindow(Mutex<VecDeque<(Instant, i64)>>);
 
 impl WriteWindow {
     pub fn add(&self, now: Instant, revision: i64) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.0.lock();
         if samples.len() == SAMPLES_MAX {
             samples.pop_front();
         }
@@ -23,7 +23,7 @@ impl WriteWindow {
 
     /// The oldest sample since which all changes are known: a compaction removes those up to its revision.
     pub fn start(&self, compact_revision: i64) -> Option<(Instant, i64)> {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.0.lock();
         samples.iter().copied().find(|(_, revision)| *revision >= compact_revision)
     }
 }

@@ -4,8 +4,9 @@
 
 use mvcc::EventBatch;
 use mvcc::watch::{Missed, QuietRange, Route, Router};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::sync::mpsc;
 
@@ -49,12 +50,6 @@ struct Overflow {
     begun: Notify,
 }
 
-impl Overflow {
-    fn lock(&self) -> MutexGuard<'_, Option<Missed>> {
-        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A hub's end.
 pub struct FeedEnd {
     route: Route,
@@ -95,7 +90,7 @@ impl Feeds {
         for (thread, quiet) in self.deliveries.drain(..) {
             let feed = &self.feeds[thread];
             let is_behind = is_full && feed.batches.capacity() < BATCHES_MAX;
-            let mut missed = feed.overflow.lock();
+            let mut missed = feed.overflow.missed.lock();
             if let Some(missed) = &mut *missed {
                 missed.add(quiet, &queued.batch);
             } else if is_behind || feed.batches.try_send((quiet, queued.clone())).is_err() {
@@ -127,7 +122,7 @@ impl FeedEnd {
     }
 
     fn take_missed(&mut self) -> Option<Delivery> {
-        self.overflow.lock().take_if(|_| self.batches.is_empty()).map(Delivery::Missed)
+        self.overflow.missed.lock().take_if(|_| self.batches.is_empty()).map(Delivery::Missed)
     }
 
     /// `None` if nothing is queued.
@@ -174,7 +169,7 @@ mod tests {
         for number in 0..BATCHES_MAX {
             feeds.feed(machine.put(&format!("{number}")));
         }
-        assert!(end.overflow.lock().is_none(), "nothing was lost yet");
+        assert!(end.overflow.missed.lock().is_none(), "nothing was lost yet");
         for number in 0..BATCHES_MAX {
             feeds.feed(machine.put("lost"));
             assert_eq!(next_batch(&mut end).await.events[0].kv.key, number.to_string());
@@ -197,7 +192,7 @@ mod tests {
             feeds.feed(batch.clone());
             assert!(Arc::ptr_eq(&next_batch(&mut ends[0]).await, &batch));
         }
-        assert!(ends[1].overflow.lock().is_some());
+        assert!(ends[1].overflow.missed.lock().is_some());
         assert_eq!(ends[1].batches.len(), QUEUED_BYTES_MAX / key.len());
         drop(ends);
         assert_eq!(feeds.queued_bytes.load(Ordering::Relaxed), 0);

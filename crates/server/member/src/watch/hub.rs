@@ -11,11 +11,12 @@ use mvcc::View;
 use mvcc::watch::{
     CallerNumber, ColdValues, Hub, HubConfig, HubStats, QueueMemory, Route, StreamId, StreamResponse, SyncError,
 };
+use parking_lot::Mutex;
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
@@ -76,10 +77,10 @@ impl Hubs {
 
     /// The sums over all hubs.
     pub fn stats(&self) -> HubStats {
-        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let hubs = self.all.lock();
         let mut sum = HubStats::default();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
-            let stats = hub.lock().unwrap_or_else(PoisonError::into_inner).hub.stats();
+            let stats = hub.lock().hub.stats();
             sum.streams += stats.streams;
             sum.watchers += stats.watchers;
             sum.slow_watchers += stats.slow_watchers;
@@ -91,13 +92,13 @@ impl Hubs {
 
     /// For each watcher within `prefix`, the longest prefix that covers all it watches.
     pub fn watched_prefixes(&self, prefix: &[u8]) -> Vec<Bytes> {
-        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let hubs = self.all.lock().clone();
         let mut found = Vec::new();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
             let mut next = Some(0);
             while let Some(from) = next {
                 let mut slice = Vec::with_capacity(WATCHERS_PER_LOCK);
-                let inner = hub.lock().unwrap_or_else(PoisonError::into_inner);
+                let inner = hub.lock();
                 next = inner.hub.watched_prefixes(from, WATCHERS_PER_LOCK, |watched| slice.push(watched));
                 drop(inner);
                 found.extend(slice.into_iter().filter(|watched| watched.starts_with(prefix)));
@@ -108,14 +109,14 @@ impl Hubs {
 
     /// See [`Hub::move_views`].
     pub fn move_views(&self, newest: &View) {
-        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let hubs = self.all.lock().clone();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
-            hub.lock().unwrap_or_else(PoisonError::into_inner).hub.move_views(newest);
+            hub.lock().hub.move_views(newest);
         }
     }
 
     fn add(&self, hub: &Arc<Mutex<Inner>>) {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(hub));
+        self.all.lock().push(Arc::downgrade(hub));
     }
 }
 
@@ -142,17 +143,13 @@ impl WatchHub {
         WatchHub { inner, shared, clock, progress_every, feeder_wakeup: Arc::new(Notify::new()) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens a stream, whose queue is charged to this account.
     pub fn open(&self, caller: &CallerId, account: &Account) -> WatchStream {
         // Up to a tenth more, so that streams opened together do not send their progress notifications all at once.
         let jitter =
             self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
         let woken = Arc::new(Notify::new());
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
         inner.hub.set_caller(id, CallerNumber(BuildHasherDefault::<DefaultHasher>::default().hash_one(caller)));
         inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
@@ -167,7 +164,7 @@ impl WatchHub {
         let mut has_delivered = false;
         loop {
             let (behind, tick) = {
-                let inner = self.lock();
+                let inner = self.inner.lock();
                 (inner.hub.needs_sync(), inner.hub.next_tick())
             };
             let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.clock.now().monotonic));
@@ -219,7 +216,7 @@ impl WatchHub {
         match delivery {
             Delivery::Batch(_, batch) => {
                 key_watchers.notify(batch);
-                self.lock().hub.find_cold_values(batch, cold);
+                self.inner.lock().hub.find_cold_values(batch, cold);
             }
             Delivery::Missed(_) => key_watchers.notify_missed(),
         }
@@ -228,14 +225,14 @@ impl WatchHub {
     /// Continues from history after a snapshot. Batches that are still in the feed are then known, and skipped.
     fn catch_up(&self) {
         let view = self.shared.published.reader.view();
-        self.lock().hub.reset(view.kv());
+        self.inner.lock().hub.reset(view.kv());
         self.wake();
     }
 
     fn tick(&self) {
         let began = Instant::now();
         let term = self.shared.published.reader.view().applied_entry().term;
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.hub.set_raft_term(term);
         inner.hub.tick(self.clock.now().monotonic);
         drop(inner);
@@ -246,7 +243,7 @@ impl WatchHub {
     fn publish(&self, delivery: &Delivery) {
         let term = self.shared.published.reader.view().applied_entry().term;
         let outcome = {
-            let mut inner = self.lock();
+            let mut inner = self.inner.lock();
             inner.hub.set_raft_term(term);
             match delivery {
                 Delivery::Batch(quiet, batch) => {
@@ -268,7 +265,7 @@ impl WatchHub {
 
     fn serve_history(&self) {
         let view = self.shared.published.reader.view();
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if let Err(SyncError { stream, source }) = inner.hub.sync(view.kv()) {
             exit_unless_damage(&source);
             inner.hub.close_stream(stream);
@@ -280,11 +277,11 @@ impl WatchHub {
 
     /// Wakes all streams, so that they check whether their clients may still watch.
     fn wake_all(&self) {
-        self.lock().wakeups.values().for_each(|wakeup| wakeup.notify_one());
+        self.inner.lock().wakeups.values().for_each(|wakeup| wakeup.notify_one());
     }
 
     fn wake(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         for id in inner.hub.take_ready() {
             if let Some(wakeup) = inner.wakeups.get(&id) {
                 wakeup.notify_one();
@@ -303,13 +300,13 @@ fn exit_unless_damage(failure: &mvcc::Error) {
 impl WatchStream {
     /// Whether the hub has closed the stream, because it needs events that are damaged.
     pub fn has_met_damage(&self) -> bool {
-        !self.hub.lock().wakeups.contains_key(&self.id)
+        !self.hub.inner.lock().wakeups.contains_key(&self.id)
     }
 
     /// Carries out a request.
     pub fn request(&self, request: &WatchRequest) {
         let view = self.hub.shared.published.reader.view();
-        let mut inner = self.hub.lock();
+        let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.request(self.id, request, view.kv().revision());
         drop(inner);
@@ -319,31 +316,31 @@ impl WatchStream {
     /// Rejects a request to create a watcher.
     pub fn refuse(&self, reason: &str) {
         let view = self.hub.shared.published.reader.view();
-        let mut inner = self.hub.lock();
+        let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.refuse(self.id, reason, view.kv().revision());
     }
 
     pub fn watcher_count(&self) -> usize {
-        self.hub.lock().hub.watcher_count(self.id)
+        self.hub.inner.lock().hub.watcher_count(self.id)
     }
 
     /// Its watchers: id, key and end of the range.
     pub fn watched(&self) -> Vec<(i64, Bytes, Bytes)> {
-        self.hub.lock().hub.watched(self.id)
+        self.hub.inner.lock().hub.watched(self.id)
     }
 
     /// Cancels a watcher whose client has lost the permission.
     pub fn revoke(&self, watch_id: i64, reason: &str) {
         let view = self.hub.shared.published.reader.view();
-        let mut inner = self.hub.lock();
+        let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.revoke(self.id, watch_id, reason, view.kv().revision());
     }
 
     /// The next thing to send.
     pub fn next(&self) -> Option<StreamResponse> {
-        let mut inner = self.hub.lock();
+        let mut inner = self.hub.inner.lock();
         let output = inner.hub.next_response(self.id);
         let behind = inner.hub.needs_sync();
         drop(inner);
@@ -355,13 +352,13 @@ impl WatchStream {
 
     /// Whether so much output is queued that no request should be read.
     pub fn is_full(&self) -> bool {
-        self.hub.lock().hub.is_full(self.id)
+        self.hub.inner.lock().hub.is_full(self.id)
     }
 }
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        let mut inner = self.hub.lock();
+        let mut inner = self.hub.inner.lock();
         inner.hub.close_stream(self.id);
         inner.wakeups.remove(&self.id);
     }

@@ -5,8 +5,9 @@
 use bytes::Bytes;
 use mvcc::watch::{Interest, Route};
 use mvcc::{Event, EventBatch};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Changes that may be queued for a watcher. Beyond them it only learns that it has missed some.
@@ -84,8 +85,8 @@ impl KeyWatchers {
         KeyWatcher { registry: self.clone(), number, name, is_prefix, receiver }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Registry> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.0.lock()
     }
 
     /// Notifies the watchers of the events in a published batch.

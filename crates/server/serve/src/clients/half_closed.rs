@@ -5,8 +5,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use hyper::service::Service;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use httpserver::ConnectionState;
@@ -38,7 +39,7 @@ struct PendingAnswer {
 impl PendingAnswer {
     fn settle(&self) {
         self.answer.store(false, Ordering::Relaxed);
-        if let Some(reader) = self.reader.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(reader) = self.reader.lock().take() {
             reader.wake();
         }
     }
@@ -146,7 +147,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClosed<S> {
             }
         }
         if this.has_ended && this.pending.answer.load(Ordering::Relaxed) {
-            *this.pending.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.waker().clone());
+            *this.pending.reader.lock() = Some(context.waker().clone());
             return Poll::Pending;
         }
         Poll::Ready(Ok(()))

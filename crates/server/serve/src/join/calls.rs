@@ -6,10 +6,11 @@ use crate::{ConfigError, OpenListener, ServeError};
 use datadir::joining::{CALL_WINDOW, PeerCall};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
+use parking_lot::{Mutex, MutexGuard};
 use peer::StreamRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
 use v2client::ResponseBody;
@@ -56,7 +57,7 @@ impl PeerCalls {
 
     /// The calls within the last [`CALL_WINDOW`].
     fn last(&self) -> MutexGuard<'_, BTreeMap<PeerCall, LastCall>> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         last.retain(|_, call| call.at.elapsed() < CALL_WINDOW);
         last
     }

@@ -178,7 +178,7 @@ mod tests {
     use tracing::metadata::Kind;
 
     /// Collects the message and the fields of events.
-    struct Collect(std::sync::Mutex<Vec<(LogLevel, String, String)>>);
+    struct Collect(parking_lot::Mutex<Vec<(LogLevel, String, String)>>);
 
     impl Subscriber for &'static Collect {
         fn enabled(&self, _: &Metadata<'_>) -> bool {
@@ -197,7 +197,7 @@ mod tests {
             let mut fields = Fields::default();
             event.record(&mut fields);
             let level = if fields.fatal { LogLevel::Fatal } else { level(*event.metadata().level()) };
-            self.0.lock().unwrap().push((level, fields.message, format!("{:?}", fields.rest)));
+            self.0.lock().push((level, fields.message, format!("{:?}", fields.rest)));
         }
 
         fn enter(&self, _: &Id) {}
@@ -207,12 +207,12 @@ mod tests {
 
     #[test]
     fn events_become_log_messages() {
-        let collect: &'static Collect = Box::leak(Box::new(Collect(std::sync::Mutex::default())));
+        let collect: &'static Collect = Box::leak(Box::new(Collect(parking_lot::Mutex::default())));
         tracing::subscriber::with_default(collect, || {
             tracing::info!("compact-revision" = 7, "peer-urls" = ?["http://a:1", "b"], took = ?std::time::Duration::from_millis(3), "finished {}", "it");
             tracing::error!(fatal = true, error = %"no disk", "failed to save");
         });
-        let lines = collect.0.lock().unwrap();
+        let lines = collect.0.lock();
         assert_eq!((lines[0].0, lines[0].1.as_str()), (LogLevel::Info, "finished it"));
         assert_eq!(
             lines[0].2,

@@ -18,11 +18,12 @@ mod zone;
 
 use std::panic::Location;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use self::output::{Output, Record};
 use config::{LogFormat, LogLevel, Notice, Severity};
+use parking_lot::Mutex;
 
 pub use args::arguments;
 pub use output::take_dropped_lines;
@@ -117,7 +118,7 @@ pub(crate) fn write(line: &Line<'_>) {
     match LOGGER.get() {
         Some(logger) if logger.sampler.allows(line.level, line.message) => {
             let record = Arc::new(record(logger.format, line));
-            let order = logger.order.lock().unwrap_or_else(PoisonError::into_inner);
+            let order = logger.order.lock();
             let awaited = Vec::from_iter(logger.outputs.iter().filter(|output| output.push(record.clone())));
             drop(order);
             awaited.into_iter().for_each(Output::await_written);

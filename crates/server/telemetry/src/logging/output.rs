@@ -6,11 +6,12 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use config::LogLevel;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 /// How long a thread waits for its line.
@@ -75,7 +76,7 @@ impl Output {
 
     /// Queues a line or drops it. Returns whether to [wait for it](Output::await_written).
     pub fn push(&self, record: Arc<Record>) -> bool {
-        let mut queue = self.0.lock();
+        let mut queue = self.0.queue.lock();
         // Once lines are dropped, the queue runs empty first, so that the gap is in one place.
         if queue.bytes >= QUEUED_BYTES_MAX || queue.dropped > 0 {
             queue.dropped += 1;
@@ -91,34 +92,32 @@ impl Output {
     }
 
     pub fn await_written(&self) {
-        let (mut queue, is_written) = self.0.wait(self.0.lock(), WAIT_MAX);
+        let mut queue = self.0.queue.lock();
+        let is_written = self.0.wait(&mut queue, WAIT_MAX);
         queue.delayed_at = (!is_written).then(Instant::now);
     }
 
     /// Waits until all lines so far are written, at most for `timeout`.
     pub fn flush(&self, timeout: Duration) {
-        drop(self.0.wait(self.0.lock(), timeout));
+        self.0.wait(&mut self.0.queue.lock(), timeout);
     }
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Also returns whether the lines so far were written in time.
-    fn wait<'a>(&self, queue: MutexGuard<'a, Queue>, timeout: Duration) -> (MutexGuard<'a, Queue>, bool) {
+    /// Returns whether the lines so far were written in time.
+    fn wait(&self, queue: &mut MutexGuard<'_, Queue>, timeout: Duration) -> bool {
         let last = queue.pushed;
-        let waited = self.has_written.wait_timeout_while(queue, timeout, |queue| queue.written < last);
-        let (queue, outcome) = waited.unwrap_or_else(PoisonError::into_inner);
-        (queue, !outcome.timed_out())
+        self.has_written.wait_while_for(queue, |queue| queue.written < last, timeout);
+        queue.written >= last
     }
 
     fn write_next(&self, work: &mut impl FnMut(Work<'_>)) {
-        let waited = self.has_records.wait_while(self.lock(), |queue| queue.records.is_empty());
-        let Some(record) = waited.unwrap_or_else(PoisonError::into_inner).records.pop_front() else { return };
+        let mut queue = self.queue.lock();
+        self.has_records.wait_while(&mut queue, |queue| queue.records.is_empty());
+        let Some(record) = queue.records.pop_front() else { return };
+        drop(queue);
         work(Work::Write(&record));
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         queue.bytes -= record.text.len();
         queue.written += 1;
         let dropped = if queue.records.is_empty() { std::mem::take(&mut queue.dropped) } else { 0 };

@@ -13,11 +13,12 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::zone;
 use config::Rotation;
+use parking_lot::Mutex;
 
 const MODE: u32 = 0o600;
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -57,7 +58,7 @@ impl RotatingFile {
 
     /// Writes a message. If the file can't be rotated, it keeps growing.
     pub fn write(&self, text: &str) -> io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let len = text.len() as u64;
         let is_full = current.len > 0 && current.len + len > self.files.settings.file_bytes_max;
         let rotated = if is_full { self.files.rotate(&mut current, SystemTime::now()) } else { Ok(()) };
@@ -67,7 +68,7 @@ impl RotatingFile {
 
     /// Rotates the file if this many bytes don't fit, and creates it again if it was moved or deleted.
     pub fn make_room(&self, bytes: usize) -> io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         match fs::metadata(&self.files.path) {
             Ok(named) if named.ino() == current.inode => (current.len, current.loss) = (named.len(), None),
             _ => {
@@ -81,13 +82,13 @@ impl RotatingFile {
 
     /// Whether the file had no content at the last [`RotatingFile::make_room`].
     pub fn is_empty(&self) -> bool {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).len == 0
+        self.current.lock().len == 0
     }
 
     /// Writes the beginning of `bytes` and returns its length, for a caller that continues after a failure. It must call
     /// [`RotatingFile::make_room`] itself.
     pub fn write_part(&self, bytes: &[u8]) -> io::Result<usize> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         match &current.loss {
             Some(why) => Err(io::Error::other(format!("the file is gone, and cannot be created again: {why}"))),
             None => current.file.write(bytes),
@@ -184,7 +185,7 @@ impl Files {
 
     /// Deletes old files that exceed the limits and compresses the others.
     fn clean_up(&self, now: SystemTime) -> io::Result<()> {
-        let _guard = self.cleanup.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.cleanup.lock();
         let old = self.old()?;
         let times: BTreeSet<_> = old.iter().map(|(time_text, ..)| Reverse(time_text.clone())).collect();
         let kept: BTreeSet<_> = times.into_iter().take(self.settings.backups_max.unwrap_or(usize::MAX)).collect();

@@ -1,7 +1,7 @@
 //! Samples of what has gone wrong for clients, on their way from the client threads to the diagnosis.
 
+use parking_lot::Mutex;
 use proto::reports::Episode;
-use std::sync::{Mutex, PoisonError};
 
 /// For each kind, between two calls of [`ClientEpisodes::take`].
 const SAMPLES_MAX: usize = 8;
@@ -13,7 +13,7 @@ impl ClientEpisodes {
     /// `describe` is called only if the sample is kept.
     pub fn note(&self, kind: proto::reports::episode::Kind, describe: impl FnOnce(&mut Episode)) {
         // A flood of refusals must not make threads wait for each other.
-        let Ok(mut samples) = self.0.try_lock() else { return };
+        let Some(mut samples) = self.0.try_lock() else { return };
         if samples.iter().filter(|sample| sample.kind == kind as i32).count() < SAMPLES_MAX {
             let mut sample = Episode { kind: kind as i32, ..Episode::default() };
             describe(&mut sample);
@@ -22,6 +22,6 @@ impl ClientEpisodes {
     }
 
     pub fn take(&self) -> Vec<Episode> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }

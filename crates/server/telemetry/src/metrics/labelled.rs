@@ -1,8 +1,10 @@
 //! Metric families with labels. A series appears when it is first used.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::Page;
 use super::buckets::{Buckets, FROM_1MS_TO_8S, FROM_100US_TO_52S};
@@ -126,7 +128,7 @@ impl ClientRequests {
         if let Some(index) = KNOWN_VERSIONS.iter().position(|known| *known == version) {
             return self.known[index][usize::from(stream)].inc();
         }
-        let mut other = self.other.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut other = self.other.lock();
         if other.len() >= OTHER_VERSIONS_MAX && !other.contains_key(version) {
             drop(other);
             return self.known[KNOWN_VERSIONS.len() - 1][usize::from(stream)].inc();
@@ -136,7 +138,7 @@ impl ClientRequests {
 
     pub(super) fn render(&self, page: &mut Page) {
         let name = "etcd_server_client_requests_total";
-        let other = self.other.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let other = self.other.lock().clone();
         let known = KNOWN_VERSIONS
             .iter()
             .zip(&self.known)
@@ -212,14 +214,14 @@ struct CheckResults {
 impl HealthChecks {
     /// Records one check of `livez` or `readyz`.
     pub fn record(&self, endpoint: &'static str, check: &'static str, ok: bool) {
-        let mut checks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut checks = self.0.lock();
         let results = checks.entry((endpoint, check)).or_default();
         results.last_ok = ok;
         results.counts[usize::from(ok)] += 1;
     }
 
     pub(super) fn render(&self, page: &mut Page) {
-        let checks = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let checks = self.0.lock().clone();
         let mut last = Vec::new();
         let mut counts = Vec::new();
         for ((endpoint, check), results) in checks {

@@ -6,9 +6,10 @@ use super::buckets::{Buckets, FROM_100MS_TO_51S, FROM_100US_TO_3S};
 use super::text::{self, MetricType, label};
 use crate::logging::lines;
 use ::peer::{Observer, Sender};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How many senders that are not members have series of their own. All others share one series, because anyone can
@@ -108,26 +109,26 @@ struct Durations {
 impl Peers {
     /// The observer that counts for this member.
     pub fn observer(&self, member: u64) -> PeerObserver {
-        lock(&self.0).local = LabelValue::Member(member).to_string();
+        self.0.lock().local = LabelValue::Member(member).to_string();
         PeerObserver(self.0.clone())
     }
 
     /// Why the certificate of a peer was refused within this time, if one was.
     pub fn refusal_within(&self, age_max: Duration) -> Option<String> {
-        lock(&self.0).refusal.clone().filter(|(at, _)| at.elapsed() <= age_max).map(|(_, reason)| reason)
+        self.0.lock().refusal.clone().filter(|(at, _)| at.elapsed() <= age_max).map(|(_, reason)| reason)
     }
 
     pub fn is_active(&self, remote: u64) -> bool {
-        lock(&self.0).plain.get(&(Family::ActivePeers, LabelValue::Member(remote))).is_some_and(|count| *count > 0)
+        self.0.lock().plain.get(&(Family::ActivePeers, LabelValue::Member(remote))).is_some_and(|count| *count > 0)
     }
 
     /// Counts a promotion that this member refused as the leader.
     pub fn promotion_failed(&self, reason: &str) {
-        lock(&self.0).add(Family::PromotionFailed, LabelValue::Named(reason.to_owned()), 1);
+        self.0.lock().add(Family::PromotionFailed, LabelValue::Named(reason.to_owned()), 1);
     }
 
     pub(super) fn render(&self, page: &mut Page) {
-        let series = lock(&self.0);
+        let series = self.0.lock();
         let local = format!("{},", label("Local", &series.local));
         for (family, name, kind, by, help) in Family::ALL {
             let both = if *by == "Remote" { local.as_str() } else { "" };
@@ -155,10 +156,6 @@ impl Peers {
 /// Counts the events of the peer protocol.
 #[derive(Clone, Debug)]
 pub struct PeerObserver(Arc<Mutex<Series>>);
-
-fn lock(series: &Mutex<Series>) -> MutexGuard<'_, Series> {
-    series.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 impl Series {
     fn add(&mut self, family: Family, of: LabelValue, n: i64) {
@@ -203,34 +200,34 @@ impl Observer for PeerObserver {
     fn rejected(&self, remote: &str, rejected: &tls::RejectedConnection) {
         lines::rejected_connection("peer", remote, rejected);
         if rejected.certificate.is_some() && !rejected.quiet {
-            lock(&self.0).refusal = Some((std::time::Instant::now(), rejected.error.clone()));
+            self.0.lock().refusal = Some((std::time::Instant::now(), rejected.error.clone()));
         }
     }
 
     fn sent_bytes(&self, to: u64, bytes: u64) {
-        lock(&self.0).add(Family::SentBytes, LabelValue::Member(to), to_i64(bytes));
+        self.0.lock().add(Family::SentBytes, LabelValue::Member(to), to_i64(bytes));
     }
 
     fn received_bytes(&self, from: u64, bytes: u64) {
-        lock(&self.0).add(Family::ReceivedBytes, LabelValue::Member(from), to_i64(bytes));
+        self.0.lock().add(Family::ReceivedBytes, LabelValue::Member(from), to_i64(bytes));
     }
 
     fn sent_failures(&self, to: u64, messages: u64) {
-        lock(&self.0).add(Family::SentFailures, LabelValue::Member(to), to_i64(messages));
+        self.0.lock().add(Family::SentFailures, LabelValue::Member(to), to_i64(messages));
     }
 
     fn received_failure(&self, from: Sender<'_>) {
-        let mut series = lock(&self.0);
+        let mut series = self.0.lock();
         let name = series.label_of(from);
         series.add(Family::ReceivedFailures, name, 1);
     }
 
     fn round_trip(&self, to: u64, smoothed: Duration) {
-        lock(&self.0).observe(DurationFamily::RoundTrip, LabelValue::Member(to), smoothed);
+        self.0.lock().observe(DurationFamily::RoundTrip, LabelValue::Member(to), smoothed);
     }
 
     fn activity(&self, remote: u64, active: bool) {
-        let mut series = lock(&self.0);
+        let mut series = self.0.lock();
         series.add(Family::ActivePeers, LabelValue::Member(remote), if active { 1 } else { -1 });
         if !active {
             series.add(Family::Disconnected, LabelValue::Member(remote), 1);
@@ -238,11 +235,11 @@ impl Observer for PeerObserver {
     }
 
     fn snapshot_send_began(&self, to: u64) {
-        lock(&self.0).add(Family::SnapshotSending, LabelValue::Member(to), 1);
+        self.0.lock().add(Family::SnapshotSending, LabelValue::Member(to), 1);
     }
 
     fn snapshot_send_ended(&self, to: u64, outcome: Result<Duration, ()>) {
-        let mut series = lock(&self.0);
+        let mut series = self.0.lock();
         series.add(Family::SnapshotSending, LabelValue::Member(to), -1);
         match outcome {
             Ok(took) => {
@@ -254,11 +251,11 @@ impl Observer for PeerObserver {
     }
 
     fn snapshot_receive_began(&self, from: u64) {
-        lock(&self.0).add(Family::SnapshotReceiving, LabelValue::Member(from), 1);
+        self.0.lock().add(Family::SnapshotReceiving, LabelValue::Member(from), 1);
     }
 
     fn snapshot_receive_ended(&self, from: u64, outcome: Result<Duration, ()>) {
-        let mut series = lock(&self.0);
+        let mut series = self.0.lock();
         series.add(Family::SnapshotReceiving, LabelValue::Member(from), -1);
         match outcome {
             Ok(took) => {
@@ -270,7 +267,7 @@ impl Observer for PeerObserver {
     }
 
     fn snapshot_receive_refused(&self, from: Sender<'_>) {
-        let mut series = lock(&self.0);
+        let mut series = self.0.lock();
         let name = series.label_of(from);
         series.add(Family::SnapshotReceiveFailed, name, 1);
     }

@@ -1,8 +1,8 @@
 //! Metrics about requests for the page itself, and about async tasks, in place of those of Go's runtime.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::Page;
@@ -54,11 +54,11 @@ pub struct Runtimes(Mutex<Vec<Handle>>);
 impl Runtimes {
     /// Must be called within the runtime that is added.
     pub fn add_own(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Handle::current());
+        self.0.lock().push(Handle::current());
     }
 
     pub(super) fn render(&self, page: &mut Page) {
-        let runtimes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let runtimes = self.0.lock();
         let tasks: usize = runtimes.iter().map(|runtime| runtime.metrics().num_alive_tasks()).sum();
         let name = "quorate_tasks";
         page.family(name, "Async tasks of the client threads.", MetricType::Gauge, |out| {

@@ -1,11 +1,11 @@
 //! Gauges that are computed when the page is requested.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use super::text::{self, MetricType, label};
 use super::{Page, V2Store};
 use config::{Gates, Maturity};
+use parking_lot::Mutex;
 
 /// Generates the structure and its rendering from one list.
 macro_rules! gauges {
@@ -144,7 +144,7 @@ impl Scrape {
     }
 
     fn render_versions(&self, page: &mut Page, seen: &Seen) {
-        let mut versions = seen.versions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut versions = seen.versions.lock();
         versions.extend(self.cluster_version.clone());
         let name = "etcd_cluster_version";
         page.family(name, "The version of the cluster.", MetricType::Gauge, |out| {
@@ -156,7 +156,7 @@ impl Scrape {
     }
 
     fn render_alarms(&self, page: &mut Page, seen: &Seen) {
-        let mut alarms = seen.alarms.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut alarms = seen.alarms.lock();
         alarms.extend(self.alarms.iter().cloned());
         let name = "etcd_debugging_server_alarms";
         page.family(name, "Active alarms.", MetricType::Gauge, |out| {

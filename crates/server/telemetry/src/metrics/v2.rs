@@ -1,8 +1,10 @@
 //! Requests to the key API of v2. As in etcd 3.5, watches and malformed requests are not counted.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::Page;
 use super::buckets::FROM_500US_TO_2S;
@@ -34,14 +36,14 @@ impl V2Requests {
         match outcome {
             Ok(took) => self.took[index].observe(took),
             Err(status) => {
-                let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut failed = self.failed.lock();
                 *failed.entry((status, index)).or_default() += 1;
             }
         }
     }
 
     pub(super) fn render(&self, page: &mut Page) {
-        let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let failed = self.failed.lock().clone();
         let name = "etcd_http_failed_total";
         page.family(name, "Requests to v2 keys that failed.", MetricType::Counter, |out| {
             for ((status, index), count) in failed {

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use disk::{Disk, File, Lock, Metadata, Open, RealDisk};
+use parking_lot::Mutex;
 
 const BLOCK_BYTES: usize = 4096;
 
@@ -68,10 +69,6 @@ struct Changes {
 }
 
 impl OverlayFile {
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read(&self, changes: &Changes, offset: u64, buf: &mut [u8]) -> io::Result<()> {
         let from_base = changes.base_len.saturating_sub(offset).min(buf.len() as u64) as usize;
         if let Some(base) = &self.base {
@@ -88,14 +85,14 @@ impl OverlayFile {
 
 impl File for OverlayFile {
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let changes = self.changes();
+        let changes = self.changes.lock();
         let count = changes.len.saturating_sub(offset).min(buf.len() as u64) as usize;
         self.read(&changes, offset, &mut buf[..count])?;
         Ok(count)
     }
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         let end = offset + buf.len() as u64;
         for start in (block_start(offset)..end).step_by(BLOCK_BYTES) {
             let mut block = vec![0; BLOCK_BYTES];
@@ -116,11 +113,11 @@ impl File for OverlayFile {
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().len)
+        Ok(self.changes.lock().len)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         changes.blocks.retain(|start, _| *start < len);
         if let Some(last) = changes.blocks.get_mut(&block_start(len)) {
             last[(len - block_start(len)) as usize..].fill(0);
@@ -131,7 +128,7 @@ impl File for OverlayFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         changes.len = changes.len.max(len);
         Ok(())
     }

@@ -6,8 +6,9 @@ use super::fuse::Files;
 use crate::BoxError;
 use disk::{Fault, MemDisk, Operation};
 use fuser::{BackgroundSession, Config, MountOption};
+use parking_lot::{Condvar, Mutex};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How syncs behave now.
@@ -26,30 +27,26 @@ pub struct SharedSyncState {
 }
 
 impl SharedSyncState {
-    fn lock(&self) -> MutexGuard<'_, SyncState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn set(&self, change: impl FnOnce(&mut SyncState)) {
-        change(&mut self.lock());
+        change(&mut self.state.lock());
         self.changed.notify_all();
     }
 
     /// Whether a sync would have to wait now.
     pub fn waits(&self) -> bool {
-        self.lock().delay > Duration::ZERO
+        self.state.lock().delay > Duration::ZERO
     }
 
     /// Waits for as long as a sync takes. Returns false if the power failed meanwhile.
     pub fn wait(&self) -> bool {
         let began = Instant::now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
             let left = state.delay.saturating_sub(began.elapsed());
             if state.dark || left.is_zero() {
                 return !state.dark;
             }
-            state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, left);
         }
     }
 }

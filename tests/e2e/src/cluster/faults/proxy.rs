@@ -4,11 +4,12 @@
 
 use crate::BoxError;
 use crate::cluster::member::MemberAddress;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::IpAddr;
 use std::process::{Child, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -87,7 +88,7 @@ async fn read_delays(delays: &Delays) -> Result<(), BoxError> {
     while let Some(line) = orders.recv().await {
         let (from, millis) = line.split_once(' ').ok_or("a line must be ADDRESS MILLISECONDS")?;
         let delay = Duration::from_millis(millis.trim().parse()?);
-        delays.lock().unwrap_or_else(PoisonError::into_inner).insert(from.parse()?, delay);
+        delays.lock().insert(from.parse()?, delay);
     }
     Ok(())
 }
@@ -108,7 +109,7 @@ async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, address: IpAddr, 
     let reading = async move {
         let mut buffer = vec![0; PART_BYTES];
         while let Ok(length) = from.read(&mut buffer).await {
-            let delay = delays.lock().unwrap_or_else(PoisonError::into_inner).get(&address).copied();
+            let delay = delays.lock().get(&address).copied();
             let due = Instant::now() + delay.unwrap_or_default();
             if length == 0 || send.send((due, buffer[..length].to_vec())).await.is_err() {
                 break;

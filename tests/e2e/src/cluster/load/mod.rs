@@ -8,14 +8,15 @@ pub mod watcher;
 use self::history::History;
 use self::linear::{Action, Value};
 use super::client::MemberClient;
+use parking_lot::{Mutex, MutexGuard};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, compare};
 use proto::mvccpb::KeyValue;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -59,7 +60,7 @@ impl Default for Shared {
 
 impl Shared {
     pub fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 
     /// Waits until clients are served: more of their writes are acknowledged, and the history has results of all kinds.

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bolt::{Db, Options};
 use disk::{Disk, File, Lock, MemDisk, Metadata, Open};
+use parking_lot::Mutex;
 
 use super::PATH;
 use super::image::PAGE;
@@ -82,14 +83,14 @@ impl Spy {
     }
 
     pub fn record<T>(&self, work: impl FnOnce() -> T) -> (T, Accesses) {
-        self.state.lock().unwrap().accesses.0.clear();
+        self.state.lock().accesses.0.clear();
         let outcome = work();
-        (outcome, std::mem::take(&mut self.state.lock().unwrap().accesses))
+        (outcome, std::mem::take(&mut self.state.lock().accesses))
     }
 
     /// Replaces the previous hook.
     pub fn before_access(&self, hook: impl Fn(&Access) -> io::Result<()> + Send + Sync + 'static) {
-        self.state.lock().unwrap().hook = Some(Arc::new(hook));
+        self.state.lock().hook = Some(Arc::new(hook));
     }
 
     pub fn fail(&self, fails: impl Fn(&Access) -> bool + Send + Sync + 'static) {
@@ -110,7 +111,7 @@ impl Spy {
     ) {
         let state = Mutex::new((0, Some(action)));
         self.before_access(move |access| {
-            let mut state = state.lock().unwrap();
+            let mut state = state.lock();
             state.0 += usize::from(counts(access));
             let is_due = state.0 > others;
             let action = state.1.take_if(|_| is_due);
@@ -121,7 +122,7 @@ impl Spy {
 
     fn note(&self, path: &Path, kind: Kind, offset: u64, len: u64) -> io::Result<()> {
         let access = Access { path: path.to_owned(), kind, offset, len };
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         state.accesses.0.extend(access.is_of_database().then(|| access.clone()));
         let hook = state.hook.clone();
         // The hook may access the disk itself.

@@ -5,12 +5,13 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bolt::{Db, Journal, PlannedCommit};
 use bytes::Bytes;
 use disk::{Disk, Open};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::blocks::BlockWriter;
 use super::{COMMIT, FORMAT, KEY, KEYS_END, PAGES_PER_CHANGE, Weights, entry, next_path, remove};
@@ -78,7 +79,7 @@ impl IndexFile {
     }
 
     fn files(&self) -> MutexGuard<'_, Files> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 
     /// Whether the next commit should bring its index to [`IndexFile::advance`].

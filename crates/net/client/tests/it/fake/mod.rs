@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use client::Config;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, WatchRequest, WatchResponse,
@@ -74,7 +75,7 @@ impl Fake {
     }
 
     pub fn seen<T>(&self, look: impl FnOnce(&Script) -> T) -> T {
-        look(&self.script.lock().unwrap())
+        look(&self.script.lock())
     }
 }
 
@@ -105,19 +106,19 @@ async fn accept(listener: TcpListener, script: Shared) {
 async fn response(script: Shared, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
     let path = request.uri().path().to_owned();
     {
-        let mut script = script.lock().unwrap();
+        let mut script = script.lock();
         let values = request.headers().get_all("hasleader").iter();
         script.metadata.extend(values.map(|value| value.to_str().unwrap().to_owned()).collect::<Vec<_>>());
         script.calls.push(path.clone());
     }
     let token = request.headers().get("token").map(|token| token.to_str().unwrap().to_owned());
-    let refused = script.lock().unwrap().refusal(token);
+    let refused = script.lock().refusal(token);
     Ok(match path.as_str() {
         "/etcdserverpb.Auth/Authenticate" => {
             let mut grpc = Grpc::new(ProstCodec::<AuthenticateResponse, AuthenticateRequest>::default());
             let login = |request: tonic::Request<AuthenticateRequest>| {
                 let script = script.clone();
-                async move { script.lock().unwrap().login(request.into_inner()).map(tonic::Response::new) }
+                async move { script.lock().login(request.into_inner()).map(tonic::Response::new) }
             };
             grpc.unary(tower::service_fn(login), request).await
         }
@@ -183,7 +184,7 @@ impl Script {
 }
 
 async fn unary<T: Default>(script: Shared, refused: Option<Status>) -> Result<tonic::Response<T>, Status> {
-    match refused.or_else(|| script.lock().unwrap().failures.pop_front()) {
+    match refused.or_else(|| script.lock().failures.pop_front()) {
         Some(failure) => Err(failure),
         None => Ok(tonic::Response::new(T::default())),
     }
@@ -197,7 +198,7 @@ async fn watch(
     use proto::etcdserverpb::watch_request::RequestUnion;
     let first = requests.message().await?.and_then(|request| request.request_union);
     let Some(RequestUnion::CreateRequest(create)) = first else { return Err(Status::internal("no creation")) };
-    let mut script = script.lock().unwrap();
+    let mut script = script.lock();
     script.created.push(create.start_revision);
     let header = proto::etcdserverpb::ResponseHeader { revision: 4, ..Default::default() };
     let mut created = WatchResponse { header: Some(header), created: true, ..WatchResponse::default() };
@@ -215,7 +216,7 @@ async fn watch(
 
 fn renewals(script: Shared, requests: Streaming<LeaseKeepAliveRequest>) -> Replies<LeaseKeepAliveResponse> {
     Box::pin(requests.map(move |request| {
-        let ttl = script.lock().unwrap().ttls.pop_front().unwrap_or(0);
+        let ttl = script.lock().ttls.pop_front().unwrap_or(0);
         request.map(|request| LeaseKeepAliveResponse { id: request.id, ttl, ..Default::default() })
     }))
 }

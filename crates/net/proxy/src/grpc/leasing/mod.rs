@@ -10,13 +10,14 @@
 mod cache;
 mod ownership_keys;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, keep_alive_once, methods};
 use futures_util::future::ready;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::compare::{CompareResult, TargetUnion};
@@ -69,7 +70,7 @@ struct WriteGuard<'a>(&'a Leasing, u64);
 
 impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
-        self.0.cache().end_write(self.1);
+        self.0.cache.lock().end_write(self.1);
     }
 }
 
@@ -82,7 +83,7 @@ struct AcquisitionGuard<'a> {
 
 impl Drop for AcquisitionGuard<'_> {
     fn drop(&mut self) {
-        self.leasing.cache().end_acquisition(self.number, self.found.take(), Instant::now());
+        self.leasing.cache.lock().end_acquisition(self.number, self.found.take(), Instant::now());
     }
 }
 
@@ -124,10 +125,6 @@ impl Leasing {
         Arc::new(Leasing { ownership_keys, upstream, metrics, cache: Mutex::default(), released: Notify::new() })
     }
 
-    fn cache(&self) -> MutexGuard<'_, LeasingCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends a transaction on behalf of a caller.
     async fn txn(&self, call: &Call, txn: &TxnRequest) -> Result<TxnResponse, Status> {
         let method = Method::Txn;
@@ -149,7 +146,7 @@ impl Leasing {
         }
         // Taken before the lookup: a value that is in the cache afterwards is still current at this revision.
         let newest = self.upstream.latest_header.header();
-        let lookup = self.cache().lookup(&range.key, Instant::now());
+        let lookup = self.cache.lock().lookup(&range.key, Instant::now());
         match lookup {
             Lookup::Forward => None,
             Lookup::CachedValue(CachedValue { kv, header }) => {
@@ -212,12 +209,13 @@ impl Leasing {
         if keys.is_empty() || keys.iter().any(|keys| keys.0.is_empty()) {
             return Ok(None);
         }
-        let _guard = WriteGuard(self, self.cache().begin_write(keys.clone()));
+        let _guard = WriteGuard(self, self.cache.lock().begin_write(keys.clone()));
         loop {
             let mut released = std::pin::pin!(self.released.notified());
             released.as_mut().enable();
-            let guarded =
-                self.ownership_keys.guarded_write(change.clone(), &keys, |key| self.cache().ownership_revision(key));
+            let guarded = self
+                .ownership_keys
+                .guarded_write(change.clone(), &keys, |key| self.cache.lock().ownership_revision(key));
             let response = self.txn(call, &guarded).await?;
             if response.succeeded {
                 return Ok(unwrap_response(response));
@@ -237,7 +235,7 @@ impl Leasing {
     /// is another client.
     async fn revoke(&self, call: &Call, entry: KeyValue) -> Result<bool, Status> {
         // An entry without a lease has no owner.
-        if entry.lease == 0 || entry.lease == self.cache().lease() {
+        if entry.lease == 0 || entry.lease == self.cache.lock().lease() {
             self.disown(&entry);
             self.txn(call, &self.ownership_keys.release(&entry)).await?;
             return Ok(false);
@@ -250,7 +248,7 @@ impl Leasing {
 
     fn disown(&self, entry: &KeyValue) {
         if let Some(key) = self.ownership_keys.owned_key(&entry.key) {
-            self.cache().disown(&key, Instant::now());
+            self.cache.lock().disown(&key, Instant::now());
         }
     }
 
@@ -261,8 +259,8 @@ impl Leasing {
                 ended = self.upstream.run_own(|client| self.session(client)) => ended,
                 _ = stop.wait_for(|stop| *stop) => Ok(()),
             };
-            let id = self.cache().lease();
-            self.cache().end_session();
+            let id = self.cache.lock().lease();
+            self.cache.lock().end_session();
             if id != 0 {
                 self.revoke_session(id, &stop).await;
             }
@@ -294,7 +292,7 @@ impl Leasing {
     async fn session(self: &Arc<Self>, client: Client) -> Result<(), client::Error> {
         let began = Instant::now();
         let granted = client.call(&methods::LEASE_GRANT, LeaseGrantRequest { ttl: LEASE_TTL_SECS, id: 0 }).await?;
-        self.cache().set_session(granted.id, began + SESSION_TRUST);
+        self.cache.lock().set_session(granted.id, began + SESSION_TRUST);
         let revision = granted.header.map_or(0, |header| header.revision);
         tokio::select! {
             ended = self.renew(&client, granted.id) => Err(ended),
@@ -310,7 +308,7 @@ impl Leasing {
             let sent = Instant::now();
             match keep_alive_once(client, lease).await {
                 Ok(_) => {
-                    self.cache().set_session(lease, sent + SESSION_TRUST);
+                    self.cache.lock().set_session(lease, sent + SESSION_TRUST);
                     next = sent + RENEW_INTERVAL;
                 }
                 Err(error) if error.known() == Some(ClientError::LeaseNotFound) => return error,
@@ -339,7 +337,7 @@ impl Leasing {
                 if kind == EventType::Delete {
                     self.disown(&entry);
                     self.released.notify_waiters();
-                } else if entry.value == REVOKE && entry.lease == self.cache().lease() {
+                } else if entry.value == REVOKE && entry.lease == self.cache.lock().lease() {
                     self.disown(&entry);
                     tokio::spawn(self.clone().release(entry));
                 }
@@ -351,7 +349,9 @@ impl Leasing {
     /// Deletes an ownership entry because another client waits for it. Retries until the session ends, which deletes
     /// it, too.
     async fn release(self: Arc<Self>, entry: KeyValue) {
-        while entry.lease == self.cache().lease() && self.own_txn(&self.ownership_keys.release(&entry)).await.is_err() {
+        while entry.lease == self.cache.lock().lease()
+            && self.own_txn(&self.ownership_keys.release(&entry)).await.is_err()
+        {
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

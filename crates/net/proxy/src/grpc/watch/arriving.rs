@@ -1,8 +1,7 @@
 //! The memory of a member's watch response while it arrives. A revision is passed on only when it is complete.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use memory_budget::Charge;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The charge follows in such steps.
@@ -21,16 +20,12 @@ impl Arriving {
         Arriving { held: Mutex::new((0, memory)), overdrawn: Notify::new() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, (usize, Charge)> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn bytes(&self) -> usize {
-        self.lock().0
+        self.held.lock().0
     }
 
     pub fn add(&self, len: usize) {
-        let (bytes, memory) = &mut *self.lock();
+        let (bytes, memory) = &mut *self.held.lock();
         *bytes += len;
         let charged = *bytes - *bytes % STEP_BYTES;
         if charged > memory.bytes() && !memory.try_set(charged) {
@@ -41,7 +36,7 @@ impl Arriving {
 
     /// All was passed on but the beginning of a revision, which has so many bytes.
     pub fn keep(&self, len: usize) {
-        let (bytes, memory) = &mut *self.lock();
+        let (bytes, memory) = &mut *self.held.lock();
         *bytes = len;
         memory.set(len - len % STEP_BYTES);
     }

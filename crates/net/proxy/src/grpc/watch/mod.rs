@@ -13,8 +13,9 @@ mod pieces;
 mod queue;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
@@ -57,7 +58,7 @@ impl WatchProxy {
 
     /// Each call needs one of [`WatchProxy::leave`].
     fn enter(self: &Arc<Self>, caller: Caller) -> Arc<CallerWatches> {
-        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.callers.lock();
         let served = callers.entry(caller.clone()).or_insert_with(|| {
             let watches =
                 CallerWatches { proxy: self.clone(), caller, coalescer: Mutex::default(), changed: Notify::new() };
@@ -73,7 +74,7 @@ impl WatchProxy {
     }
 
     fn leave(&self, caller: &Caller) {
-        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.callers.lock();
         let Some(served) = callers.get_mut(caller) else { return };
         served.client_streams -= 1;
         if served.client_streams == 0 {
@@ -85,7 +86,7 @@ impl WatchProxy {
 
 impl CallerWatches {
     fn with<T>(&self, work: impl FnOnce(&mut Coalescer) -> T) -> T {
-        let mut coalescer = self.coalescer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut coalescer = self.coalescer.lock();
         let coalesced_before = coalescer.coalesced_watchers();
         let result = work(&mut coalescer);
         self.proxy.metrics.change_coalesced_watchers(coalesced_before, coalescer.coalesced_watchers());

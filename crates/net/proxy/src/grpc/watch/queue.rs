@@ -1,11 +1,12 @@
 //! The responses that wait for the client of a watch stream. Their events are charged to its account.
 
 use std::ops::{Add, Sub};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::Stream;
 use memory_budget::{Account, Charge, SMALL_BYTES};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
 use proto::mvccpb::Event;
@@ -168,18 +169,14 @@ impl Place {
 }
 
 impl QueueMemory {
-    fn lock(&self) -> MutexGuard<'_, (Size, Charge)> {
-        self.totals.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A short queue always has room, so a client that reads makes progress.
     fn has_room(&self, bytes_max: usize) -> bool {
-        let bytes = self.lock().0.bytes;
+        let bytes = self.totals.lock().0.bytes;
         bytes <= SMALL_BYTES || bytes < bytes_max && self.account.has_room()
     }
 
     fn change(&self, size: Size, apply: fn(usize, usize) -> usize) {
-        let (total, charge) = &mut *self.lock();
+        let (total, charge) = &mut *self.totals.lock();
         *total = Size { bytes: apply(total.bytes, size.bytes), own_bytes: apply(total.own_bytes, size.own_bytes) };
         charge.set(total.own_bytes - total.own_bytes % STEP_BYTES);
     }
@@ -191,7 +188,7 @@ impl SharedEvents {
     }
 
     fn hold(&self, queue: &Arc<QueueMemory>) -> usize {
-        let Holders { queues, payer } = &mut *self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let Holders { queues, payer } = &mut *self.holders.lock();
         if *payer == queues.len() {
             queue.change(self.size, Add::add);
         }
@@ -200,7 +197,7 @@ impl SharedEvents {
     }
 
     fn release(&self, index: usize) {
-        let Holders { queues, payer } = &mut *self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let Holders { queues, payer } = &mut *self.holders.lock();
         let Some(queue) = queues[index].take().filter(|_| index == *payer) else { return };
         *payer += queues[index..].iter().take_while(|queue| queue.is_none()).count();
         // In this order, so that nobody is granted the memory in between.

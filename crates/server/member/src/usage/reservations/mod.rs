@@ -12,10 +12,11 @@ use admission::request::KvRequest;
 use admission::rules::PrefixQuota;
 use bytes::Bytes;
 use mvcc::{Image, View};
+use parking_lot::{Mutex, MutexGuard};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// If the caller has given up or timed out, its entry may still be applied. Its reservation stays for this long.
@@ -75,7 +76,7 @@ struct Ledger {
 
 impl Reservations {
     fn lock(&self) -> MutexGuard<'_, Ledger> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Reserves the space of a write if it fits into all these quotas. `newest_view` is called under the lock, so that

@@ -1,9 +1,9 @@
 //! One connection to a machine, through the system's `ssh`. `agent.sh` is the other end, and describes the protocol.
 
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 
 /// All that the login shell gets as code. It is the same in every shell, and for every cluster.
 const BECOME_ROOT: &str = "sh -c 'id -u | grep -qx 0 && exec sh; exec sudo -n sh'";
@@ -60,7 +60,7 @@ impl Session {
         }
         let lines: String = arguments.iter().map(|argument| format!("{argument}\n")).collect();
         let head = format!("{operation} {} {length}\n{lines}", arguments.len());
-        let mut connection = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connection = self.0.lock();
         match connection.exchange(&head, input, length) {
             Ok((0, output)) => Ok(output),
             Ok((code, output)) => Err(Failure { code: Some(code), text: one_line(&output) }),

@@ -4,10 +4,11 @@ use super::table::{OpenFile, Table};
 use crate::cluster::faults::disk::{SharedSyncState, Syncs};
 use disk::{Disk, MemDisk, Metadata, Open};
 use fuser::*;
+use parking_lot::{Mutex, MutexGuard};
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 /// The file system of one disk.
@@ -35,7 +36,7 @@ impl Files {
     }
 
     pub(super) fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     pub(super) fn child(&self, parent: INodeNo, name: &OsStr) -> io::Result<PathBuf> {

@@ -5,13 +5,14 @@ use super::same_trees;
 use crate::BoxError;
 use crate::v2::Response;
 use crate::v2::tree::{ask, index};
+use parking_lot::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -71,19 +72,19 @@ impl Clients {
 
     /// Clients may use this member from now on.
     pub fn open(&self, port: u16) {
-        lock(&self.shared.ports).insert(port);
+        self.shared.ports.lock().insert(port);
     }
 
     /// Clients stop using this member.
     pub fn close(&self, port: u16) {
-        lock(&self.shared.ports).remove(&port);
+        self.shared.ports.lock().remove(&port);
     }
 
     /// Compares the keys of these members while no client writes.
     pub async fn compare(&self, ports: Vec<u16>) -> Result<u64, BoxError> {
         let shared = self.shared.clone();
         let compared = tokio::task::spawn_blocking(move || {
-            let _quiet = shared.quiet.write().unwrap_or_else(PoisonError::into_inner);
+            let _quiet = shared.quiet.write();
             same_trees(&ports).map_err(|failure| failure.to_string())
         });
         Ok(compared.await??)
@@ -100,7 +101,7 @@ impl Clients {
             follower.and_then(|follower| follower.join().ok()).filter(|_| ended)
         });
         let events = events.await?.ok_or("a client of the v2 API panicked")?;
-        let mut results = lock(&self.shared.results);
+        let mut results = self.shared.results.lock();
         println!(
             "    v2: {} responses, {} requests without one, {events} events received",
             results.answers, results.open
@@ -118,17 +119,13 @@ impl Drop for Clients {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Shared {
     fn ends(&self) -> bool {
         self.ends.load(Ordering::Relaxed)
     }
 
     fn pick_port(&self, random: &mut StdRng) -> Option<u16> {
-        let ports: Vec<u16> = lock(&self.ports).iter().copied().collect();
+        let ports: Vec<u16> = self.ports.lock().iter().copied().collect();
         ports.choose(random).copied()
     }
 
@@ -136,15 +133,15 @@ impl Shared {
     fn last_beat(&self) {
         let begun = Instant::now();
         let put = |port| ask(port, "PUT", BEAT, &format!("value={LAST}")).is_ok_and(|answer| answer.status < 300);
-        while begun.elapsed() < TIMEOUT && !lock(&self.ports).first().copied().is_some_and(put) {
+        while begun.elapsed() < TIMEOUT && !self.ports.lock().first().copied().is_some_and(put) {
             thread::sleep(PACE);
         }
-        lock(&self.results).beats.push(LAST);
+        self.results.lock().beats.push(LAST);
     }
 
     fn violation(&self, what: String) {
         println!("VIOLATION: v2: {what}");
-        lock(&self.results).violations.push(what);
+        self.results.lock().violations.push(what);
     }
 }
 
@@ -180,7 +177,7 @@ impl Client {
     fn run(mut self) {
         while !self.shared.ends() {
             let shared = self.shared.clone();
-            let asking = shared.quiet.read().unwrap_or_else(PoisonError::into_inner);
+            let asking = shared.quiet.read();
             if let Some(port) = shared.pick_port(&mut self.random) {
                 self.turn(port);
             }
@@ -236,14 +233,14 @@ impl Client {
 
     fn beat(&mut self, port: u16, new: u64) {
         if self.ask(port, "PUT", BEAT, &format!("value={new}")).is_some_and(|answer| answer.status < 300) {
-            lock(&self.shared.results).beats.push(new);
+            self.shared.results.lock().beats.push(new);
         }
     }
 
     /// `None` if it is unknown whether the request was executed.
     fn ask(&self, port: u16, method: &str, path: &str, form: &str) -> Option<Response> {
         let answer = ask(port, method, path, form).ok().filter(|answer| answer.status < 500);
-        let mut results = lock(&self.shared.results);
+        let mut results = self.shared.results.lock();
         *if answer.is_some() { &mut results.answers } else { &mut results.open } += 1;
         answer
     }
@@ -280,7 +277,7 @@ fn follow(shared: &Shared) -> usize {
         next = event["node"]["modifiedIndex"].as_u64().unwrap_or(next) + 1;
         received.push(value);
     }
-    let results = lock(&shared.results).beats.clone();
+    let results = shared.results.lock().beats.clone();
     let wanted: Vec<u64> = results.iter().copied().filter(|beat| *beat >= first).collect();
     // Writes without a response may arrive at any time, or never.
     let got: Vec<u64> = received.iter().copied().filter(|beat| wanted.contains(beat)).collect();
