@@ -6,6 +6,7 @@
 
 mod mem;
 mod real;
+mod replace;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 pub use mem::{Counters, Fault, MemDisk, Operation, SECTOR};
 pub use real::RealDisk;
+pub use replace::{replace_file, write_and_rename};
 
 /// How to open a file. Reading is always possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

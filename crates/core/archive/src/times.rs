@@ -108,11 +108,9 @@ impl TimesFile {
         let records = self.records.iter().flat_map(|record| record.encode());
         let bytes: Vec<u8> = MAGIC.iter().copied().chain(records).collect();
         let temporary = self.path.with_extension("tmp");
-        let file = self.disk.open(&temporary, Open::Create { mode: 0o600 })?;
-        file.set_len(0)?;
-        file.write_all_at(0, &bytes)?;
-        self.disk.rename(&temporary, &self.path)?;
-        Ok(file)
+        disk::write_and_rename(&*self.disk, &self.path, &temporary, 0o600, |file| {
+            file.write_all_at(0, &bytes).map(|()| file)
+        })
     }
 }
 

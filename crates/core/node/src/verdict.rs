@@ -85,7 +85,7 @@ impl Keeper {
     pub fn next_update(&self, own: &IntegrityFacts) -> Option<Update> {
         let content = encode(own);
         let is_due = !own.verdict_lost && self.stored.as_ref() != Some(&content);
-        is_due.then(|| Update { path: self.dir.path(layout::VERDICT), parent: self.dir.member(), content })
+        is_due.then(|| Update { path: self.dir.path(layout::VERDICT), content })
     }
 
     /// Until this is called, each comparison leads to another update.
@@ -97,7 +97,6 @@ impl Keeper {
 /// Writes or removes the file. Runs on any thread; blocks on the disk.
 pub struct Update {
     path: PathBuf,
-    parent: PathBuf,
     content: Vec<u8>,
 }
 
@@ -124,12 +123,7 @@ impl Update {
 
     fn write(&self, disk: &dyn Disk) -> io::Result<()> {
         let temporary = self.path.with_added_extension("tmp");
-        let file = disk.open(&temporary, Open::Create { mode: 0o666 })?;
-        file.set_len(0)?;
-        file.write_all_at(0, &self.content)?;
-        file.sync_all()?;
-        disk.rename(&temporary, &self.path)?;
-        disk.sync_dir(&self.parent)
+        disk::replace_file(disk, &self.path, &temporary, 0o666, &self.content)
     }
 }
 

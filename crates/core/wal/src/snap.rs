@@ -49,15 +49,13 @@ impl SnapFiles {
         // The next start removes files with this prefix, so that a crash leaves no incomplete `.snap` file.
         let tmp = self.dir.join(format!("tmp-{name}"));
         let path = self.dir.join(name);
-        let file = self.disk.open(&tmp, Open::Create { mode: 0o666 }).context("create", &tmp)?;
-        let written = file
-            .set_len(0)
-            .and_then(|()| write(&*file, snapshot))
-            .and_then(|()| file.sync_all())
-            .and_then(|()| self.disk.rename(&tmp, &path))
-            .context("write", &tmp);
-        drop(file);
-        if let Err(error) = written {
+        let mut step = "create";
+        let written = disk::write_and_rename(&*self.disk, &path, &tmp, 0o666, |file| {
+            step = "write";
+            write(&*file, snapshot)?;
+            file.sync_all()
+        });
+        if let Err(error) = written.context(step, &tmp) {
             // return the first error; a leftover is removed at the next start
             drop(self.disk.remove_file(&tmp));
             return Err(error);

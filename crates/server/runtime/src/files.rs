@@ -1,21 +1,11 @@
 //! Small files beside the log and the database.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use disk::RealDisk;
 use telemetry::logging;
-
-/// Replaces a file atomically and durably, through a file with `temporary_extension`. The umask applies to `mode`.
-pub fn replace(path: &Path, temporary_extension: &str, mode: u32, content: &[u8]) -> io::Result<()> {
-    let new = path.with_extension(temporary_extension);
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&new)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&new, path)?;
-    sync_parent(path)
-}
 
 /// Makes the name of a file or directory durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
@@ -46,8 +36,11 @@ impl Mirror {
         }
         let path = self.path.clone();
         let write = move || {
-            let written =
-                if content.is_empty() { fs::remove_file(&path) } else { replace(&path, "tmp", 0o666, &content) };
+            let written = if content.is_empty() {
+                fs::remove_file(&path)
+            } else {
+                disk::replace_file(&RealDisk, &path, &path.with_extension("tmp"), 0o666, &content)
+            };
             let is_absent = |error: &io::Error| content.is_empty() && error.kind() == io::ErrorKind::NotFound;
             written.or_else(|error| if is_absent(&error) { Ok(()) } else { Err(error) }).map(|()| content)
         };

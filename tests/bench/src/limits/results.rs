@@ -2,9 +2,11 @@
 
 use super::curves::Curve;
 use crate::BoxError;
+use disk::RealDisk;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 
 const HEADER: &str =
     "step\tserver\trequests\tfailed\tlongest gap ms\telections\tlost leases\tended members\tcommonest error";
@@ -103,8 +105,8 @@ impl Results {
     pub fn save(&self, directory: &Path, curve: &Curve) -> Result<(), BoxError> {
         // The run of another curve may read the file at any time.
         let (file, temporary) = (file(directory, curve), directory.join(format!("{}.tmp", curve.name)));
-        std::fs::write(&temporary, self.text())?;
-        Ok(std::fs::rename(temporary, file)?)
+        let write = |new: Arc<dyn disk::File>| new.write_all_at(0, self.text().as_bytes());
+        Ok(disk::write_and_rename(&RealDisk, &file, &temporary, 0o666, write)?)
     }
 
     /// Each round has two lines.

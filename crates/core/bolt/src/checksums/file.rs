@@ -93,17 +93,14 @@ impl ChecksumFile {
         let body = encode_body(meta.txid, &self.note, in_use);
         let seal = if meta.seal == 0 { next_seal(0, &body) } else { meta.seal };
         let temporary = self.path.with_added_extension("tmp");
-        let write = || {
-            let file = self.disk.open(&temporary, Open::Create { mode: 0o600 })?;
-            file.set_len(0)?;
+        let written = disk::write_and_rename(&*self.disk, &self.path, &temporary, 0o600, |file| {
             file.write_all_at(0, FORMAT)?;
             let mut end = FileEnd { file, offset: FORMAT.len() as u64, crc: 0, offset_max: offset_max(body.len()) };
             end.append(seal, &body)?;
-            self.disk.rename(&temporary, &self.path)?;
-            self.disk.sync_dir(self.path.parent().unwrap_or(Path::new("")))?;
             Ok(end)
-        };
-        match write() {
+        });
+        let dir = self.path.parent().unwrap_or(Path::new(""));
+        match written.and_then(|end| self.disk.sync_dir(dir).map(|()| end)) {
             Ok(end) => self.end = Some(end),
             Err(error) => {
                 // The disk may need the space. A file that stays is overwritten by the next attempt.

@@ -1,11 +1,11 @@
 //! Generated certificates for `--auto-tls` and `--peer-auto-tls`. Connections are encrypted, but nobody can verify
 //! these certificates.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{self, File};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use disk::RealDisk;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
 use x509_parser::time::ASN1Time;
 
@@ -85,13 +85,11 @@ fn generate(hosts: &[String], years: u64, uses: &[Purpose]) -> Result<(String, S
 /// Writes a file atomically.
 fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), SetupError> {
     let new = path.with_extension("new");
-    let write = || -> io::Result<()> {
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&new)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, path)
-    };
-    write().map_err(|failure| SetupError::io("open", path, &failure))
+    let written = disk::write_and_rename(&RealDisk, path, &new, mode, |file| {
+        file.write_all_at(0, text.as_bytes())?;
+        file.sync_all()
+    });
+    written.map_err(|failure| SetupError::io("open", path, &failure))
 }
 
 #[cfg(test)]

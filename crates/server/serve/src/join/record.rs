@@ -8,7 +8,7 @@ use disk::RealDisk;
 use member::context::MemberContext;
 use member::startup::options::{has_log, member_dir};
 use proto::etcdserverpb::Metadata;
-use runtime::files::{self, sync_parent};
+use runtime::files::sync_parent;
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
@@ -48,7 +48,7 @@ pub(super) fn write(config: &Config, record: &Record) -> Result<(), ServeError> 
     let path = path_of(config);
     let replace = || {
         create_folder(&config.data_dir)?;
-        files::replace(&path, "json.tmp", 0o666, &serde_json::to_vec(record)?)
+        disk::replace_file(&RealDisk, &path, &path.with_extension("json.tmp"), 0o666, &serde_json::to_vec(record)?)
     };
     replace().map_err(failed("cannot write", &path))
 }

@@ -13,6 +13,7 @@ use v2client::{HttpClient, ReverseProxy};
 
 use config::{Config, Discovery, go_io_text};
 use discovery::{DiscoveryError, StubResolver};
+use disk::RealDisk;
 use serve::ConfigError;
 use telemetry::logging::{self, Value};
 
@@ -133,7 +134,7 @@ impl Cluster {
     /// Replaces the file atomically.
     fn save(&self, urls: &[String]) -> io::Result<()> {
         let text = serde_json::to_vec(&Content { peer_urls: Some(urls.to_vec()) })?;
-        runtime::files::replace(&self.file, "bak", 0o600, &text)
+        disk::replace_file(&RealDisk, &self.file, &self.file.with_extension("bak"), 0o600, &text)
     }
 
     /// Logs the members that requests are forwarded to, once.
