@@ -4,8 +4,9 @@
 
 use std::fmt;
 
+use rng::Rng;
+
 use crate::action::{Machine, Machines};
-use crate::generator::rng::Rng;
 use crate::text::{list, machine, machines, number, value, word};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,13 +58,13 @@ pub fn generate(seed: u64) -> Vec<Step> {
         return steps;
     }
     steps.push(Step::Lead(rng.one(&all)));
-    let faults = if size == 5 { rng.between(1, 3) } else { rng.pick(&[1, 1, 1, 2]) };
+    let faults = if size == 5 { rng.between_usize(1, 3) } else { rng.pick(&[1, 1, 1, 2]) };
     steps.extend((0..faults).map(|_| fault(&all, &mut rng)));
     steps.push(Step::Wait(rng.pick(&[0, 0, 2000, 8000, 16_000])));
     let mut questions: Vec<Step> = rng.some(&all, 3).into_iter().map(Step::CanStop).collect();
     let tolerated_max = (all.len() - 1) / 2;
     for _ in 0..2 {
-        let count = rng.between(1, tolerated_max);
+        let count = rng.between_usize(1, tolerated_max);
         questions.push(Step::MayFail(rng.some(&all, count)));
     }
     steps.extend(rng.shuffled(questions));
@@ -73,7 +74,7 @@ pub fn generate(seed: u64) -> Vec<Step> {
 
 fn fault(all: &Machines, rng: &mut Rng) -> Step {
     let order = rng.shuffled(all.iter().copied());
-    match rng.between(1, 5) {
+    match rng.between_usize(1, 5) {
         1 => Step::Fill(order[0]),
         2 => Step::Hang(order[0]),
         _ => Step::Break(rng.pick(&LINK_FAULTS).0, order[0], order[1]),

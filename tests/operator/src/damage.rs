@@ -1,6 +1,6 @@
 //! What failing disks do to a file.
 
-use crate::generator::rng::Rng;
+use rng::Rng;
 
 pub const PAGE_BYTES: usize = 4096;
 
@@ -22,14 +22,14 @@ pub const KINDS: [Kind; 5] =
 pub fn spoil(content: &mut Vec<u8>, earlier: &[u8], kind: Kind, seed: u64) {
     let mut rng = Rng(seed);
     let Some(last) = content.iter().rposition(|byte| *byte != 0) else { return };
-    let offset = rng.between(0, last);
+    let offset = rng.between_usize(0, last);
     let start = offset / PAGE_BYTES * PAGE_BYTES;
     let page_of = |bytes: &[u8], start: usize| bytes.iter().skip(start).take(PAGE_BYTES).copied().collect::<Vec<u8>>();
     let replacement = match kind {
-        Kind::FlippedBit => return content[offset] ^= 1 << rng.between(0, 7),
+        Kind::FlippedBit => return content[offset] ^= 1 << rng.between_usize(0, 7),
         Kind::Truncation => return content.truncate(offset),
         Kind::ZeroedPage => Vec::new(),
-        Kind::MisplacedWrite => page_of(content, rng.between(0, last / PAGE_BYTES) * PAGE_BYTES),
+        Kind::MisplacedWrite => page_of(content, rng.between_usize(0, last / PAGE_BYTES) * PAGE_BYTES),
         Kind::LostWrite => page_of(earlier, start),
     };
     for (position, byte) in content[start..].iter_mut().take(PAGE_BYTES).enumerate() {

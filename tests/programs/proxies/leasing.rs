@@ -104,14 +104,12 @@ async fn no_client_reads_stale_values() {
     for client in 0..12u64 {
         let (mut kv, seen) = (proxies[client as usize % proxies.len()].kv().await, seen.clone());
         clients.spawn(async move {
-            // Part of a sequence that includes all numbers; any start will do.
-            let mut random = client;
+            let mut rng = testkit::Rng(client);
             let mut read = 0;
             for _ in 0..200 {
-                random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-                let number = (random >> 33) as usize;
-                let (key, least) = (format!("k{}", number % KEYS), &seen[number % KEYS]);
-                if (number / KEYS).is_multiple_of(4) {
+                let number = rng.below_usize(KEYS);
+                let (key, least) = (format!("k{number}"), &seen[number]);
+                if rng.one_in(4) {
                     let header = put(&mut kv, &key, vec![]).await.expect("put").header.expect("a header");
                     least.fetch_max(header.revision, Ordering::SeqCst);
                     continue;

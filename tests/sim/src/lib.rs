@@ -24,7 +24,6 @@ mod options;
 mod progress;
 mod queues;
 mod repair;
-mod rng;
 mod scenario;
 mod schedule;
 mod simulation;

@@ -28,7 +28,7 @@ impl Simulation {
 
     fn any_running(&mut self) -> Option<usize> {
         let running: Vec<usize> = self.members().filter(|member| self.hosts[*member].running.is_some()).collect();
-        running.get(self.operator.rng.index(running.len().max(1))).copied()
+        running.get(self.operator.rng.below_usize(running.len().max(1))).copied()
     }
 
     fn operator_proposes(&mut self, request: InternalRaftRequest) {

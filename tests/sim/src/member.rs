@@ -11,6 +11,7 @@ use datadir::boot::{BootError, BootOptions, BootedMember, ExistingCluster, Initi
 use disk::{Disk, MemDisk};
 use mvcc::watch::{Hub, HubConfig, Router};
 use node::{Config, Now};
+use rng::Rng;
 use state::Version;
 
 use crate::archiving::Archiver;
@@ -20,7 +21,6 @@ use crate::faults::damage::HostDamage;
 use crate::options::{InjectedBug, OWN_VERSION, Options};
 use crate::queues::Queues;
 use crate::repair::Repair;
-use crate::rng::Rng;
 use crate::simulation::Requester;
 
 /// The token of the cluster.
@@ -161,7 +161,7 @@ impl Host {
             id,
             name: member.name,
             peer_urls: member.peer_urls,
-            disk: new_disk(rng.next(), options),
+            disk: new_disk(rng.next_u64(), options),
             has_injected_fault: false,
             damage: HostDamage::default(),
             data: HostData::default(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::rng::Rng;
+use rng::Rng;
 
 /// The network between members, identified by host index.
 #[derive(Debug, Default)]

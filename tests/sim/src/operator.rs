@@ -8,11 +8,11 @@ use datadir::boot::InitialMember;
 use node::loops::ApplierMessage;
 use node::{Event, NodeResponse, Role, member_id};
 use proto::raftpb::{ConfChange, ConfChangeType};
+use rng::Rng;
 use state::members::{ChangeContext, Member};
 
 use crate::member::{Host, Lifecycle};
 use crate::model::MembershipEvent;
-use crate::rng::Rng;
 use crate::simulation::{Requester, SimEvent, Simulation};
 
 /// Timeout of a request without a response.
@@ -147,7 +147,7 @@ impl Simulation {
 
     fn operator_updates(&mut self) {
         let voters: Vec<u64> = self.consensus.model.members.voters().collect();
-        let Some(id) = voters.get(self.operator.rng.index(voters.len().max(1))).copied() else { return };
+        let Some(id) = voters.get(self.operator.rng.below_usize(voters.len().max(1))).copied() else { return };
         let peer_url = self.new_url();
         self.operator_changes(Change::Update { id, peer_url }, None);
     }
@@ -176,7 +176,7 @@ impl Simulation {
 
     fn any_member(&mut self) -> Option<u64> {
         let members: Vec<u64> = self.consensus.model.members.current.keys().copied().collect();
-        members.get(self.operator.rng.index(members.len().max(1))).copied()
+        members.get(self.operator.rng.below_usize(members.len().max(1))).copied()
     }
 
     /// The member that considers itself leader; the one with the highest term if there are several.
@@ -189,7 +189,7 @@ impl Simulation {
     /// Sends a membership change to a member, by default to a random running one.
     fn operator_changes(&mut self, change: Change, at: Option<usize>) {
         let running: Vec<usize> = self.members().filter(|member| self.hosts[*member].running.is_some()).collect();
-        let any = running.get(self.operator.rng.index(running.len().max(1))).copied();
+        let any = running.get(self.operator.rng.below_usize(running.len().max(1))).copied();
         let Some(member) = at.or(any) else { return };
         if let Some(ticket) = self.operator_ticket(member) {
             self.propose_change(member, &change, ticket);

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use rng::Rng;
 use state::Version;
-
-use crate::rng::Rng;
 
 /// A deliberately injected bug, to verify that the checkers find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,15 +129,15 @@ pub const OWN_VERSION: Version = Version { major: 3, minor: 7, patch: 1 };
 impl Options {
     /// The options for a seed.
     pub fn of_seed(seed: u64) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::scrambled(seed);
         let quiet = rng.permille(100);
         let has_operator = rng.permille(750);
-        let mut more = Rng::new(!seed);
+        let mut more = Rng::scrambled(!seed);
         let downgrades = has_operator && more.permille(300);
         let caps = [OWN_VERSION, OWN_VERSION, OWN_VERSION, Version::V3_6, Version::V3_5, Version::V3_4];
         Self {
             seed,
-            members: [1, 3, 3, 3, 5, 2, 4, 3, 5, 1, 3, 7][rng.index(12)],
+            members: [1, 3, 3, 3, 5, 2, 4, 3, 5, 1, 3, 7][rng.below_usize(12)],
             // a downgrade needs several rounds of version checks
             faults_for: Duration::from_secs(rng.between(8, 20) + if downgrades { 15 } else { 0 }),
             steps: None,
@@ -162,10 +161,10 @@ impl Options {
             slow_disks: seed % 6 == 5,
             lease_checkpoints: rng.permille(400).then(|| Duration::from_secs(rng.between(1, 3))),
             persist_checkpoints: rng.permille(500),
-            compat: caps[rng.index(caps.len())],
+            compat: caps[rng.below_usize(caps.len())],
             upgrades: rng.permille(500),
             quota_bytes_max: more.permille(350).then(|| more.between(80 << 10, 400 << 10)),
-            cache_bytes: [256 << 10, 24 << 10, 8 << 10][more.index(3)],
+            cache_bytes: [256 << 10, 24 << 10, 8 << 10][more.below_usize(3)],
             corrupt_alarms: more.permille(400),
             downgrades,
             v2_keys: more.permille(600),

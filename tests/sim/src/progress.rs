@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use node::NodeResponse;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
+use rng::Rng;
 
-use crate::rng::Rng;
 use crate::{Call, CallResult, Change, Scenario};
 
 const ELECTION: Duration = Duration::from_secs(1);
@@ -67,13 +67,14 @@ impl Event {
                 scenario.move_leader(follower);
             }
             Event::Removal => {
-                let outcome = scenario.change(rng.index(scenario.host_count()), &Change::Remove(scenario.id(member)));
+                let outcome =
+                    scenario.change(rng.below_usize(scenario.host_count()), &Change::Remove(scenario.id(member)));
                 assert!(matches!(outcome, NodeResponse::ConfChanged(Ok(_))), "the removal ends with {outcome:?}");
             }
             Event::BrokenLink => {
                 let (leader, follower) = (scenario.leader(), scenario.follower());
                 let links = [(leader, follower), (follower, leader)];
-                for (from, to) in [&links[..], &links[..1], &links[1..]][rng.index(3)] {
+                for (from, to) in [&links[..], &links[..1], &links[1..]][rng.below_usize(3)] {
                     scenario.cut(*from, *to);
                 }
             }
@@ -83,9 +84,9 @@ impl Event {
 
 /// Runs one seed and returns a summary. Panics if a request fails or is late, or if a write is not applied exactly once.
 pub fn check_progress(seed: u64) -> String {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::scrambled(seed);
     let event = Event::ALL[seed as usize % Event::ALL.len()];
-    let members = [3, 3, 5][rng.index(3)];
+    let members = [3, 3, 5][rng.below_usize(3)];
     let mut scenario = Scenario::new(members, |options| {
         options.seed = seed;
         options.catch_up_entries = 5000;

@@ -285,7 +285,7 @@ impl Simulation {
         if !is_spared && host.damage.has_any && self.rng.permille(100) {
             // A cut between the database and its checksums would hide the damage, like two faults at once.
             host.disk.cut_after(u64::MAX / 2);
-            host.damage.is_in_staged_database = spoil_file(&host.disk, None, &staged.path(), self.rng.next());
+            host.damage.is_in_staged_database = spoil_file(&host.disk, None, &staged.path(), self.rng.next_u64());
         }
     }
 }

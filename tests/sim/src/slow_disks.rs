@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use node::NodeResponse;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
+use rng::Rng;
 
-use crate::rng::Rng;
 use crate::{Call, CallResult, Scenario};
 
 const ELECTION: Duration = Duration::from_secs(1);
@@ -66,11 +66,11 @@ struct Run {
 
 /// Runs one seed and returns a summary. Panics if the cluster stands still, or has too many elections.
 pub fn check_slow_disks(seed: u64) -> String {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::scrambled(seed);
     let fault = Fault::ALL[seed as usize % Fault::ALL.len()];
     let millis = SYNC_MILLIS[seed as usize % SYNC_MILLIS.len()];
     let delay = Duration::from_millis(rng.between(millis * 3 / 4, millis));
-    let members = [3, 3, 5][rng.index(3)];
+    let members = [3, 3, 5][rng.below_usize(3)];
     let mut scenario = Scenario::new(members, |options| {
         options.seed = seed;
         options.catch_up_entries = 5000;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use mvcc::watch::{ResponseKind, StreamId};
+use rng::Rng;
 
 use crate::check::{WatchCheck, WatchFilter};
 use crate::options::{InjectedBug, Options};
-use crate::rng::Rng;
 use crate::simulation::{SimEvent, Simulation};
 
 /// The interval of progress notifications.
@@ -63,7 +63,7 @@ impl Simulation {
                 self.read_watcher(number);
             }
             None => {
-                let member = self.rng.index(self.hosts.len());
+                let member = self.rng.below_usize(self.hosts.len());
                 self.attach(number, member);
             }
         }

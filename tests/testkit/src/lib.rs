@@ -9,7 +9,6 @@ mod golden;
 pub mod http;
 pub mod ports;
 pub mod process;
-mod rng;
 pub mod server;
 mod skip;
 mod temp_dir;

@@ -17,6 +17,7 @@ use std::sync::{Mutex, PoisonError};
 
 use allocator::Cached;
 pub use allocator::allocated_bytes;
+use rng::Rng;
 
 use crate::DEPTH_MAX;
 use crate::profile::{Profile, Stack};
@@ -343,12 +344,9 @@ fn capture_stack() -> Vec<usize> {
 impl ThreadState {
     /// Draws the distance from an exponential distribution, so every byte is sampled with the same probability.
     fn next_sample_distance(&self) -> i64 {
-        let mut random_state = self.random_state.get();
-        random_state ^= random_state << 13;
-        random_state ^= random_state >> 7;
-        random_state ^= random_state << 17;
-        self.random_state.set(random_state);
-        let fraction = ((random_state >> 11) as f64 + 1.0) / (1_u64 << 53) as f64;
+        let mut rng = Rng(self.random_state.get());
+        let fraction = ((rng.next_u64() >> 11) as f64 + 1.0) / (1_u64 << 53) as f64;
+        self.random_state.set(rng.0);
         (-fraction.ln() * SAMPLE_PERIOD_BYTES) as i64
     }
 }

@@ -52,7 +52,6 @@ mod error;
 mod log;
 pub mod quorum;
 mod raw_node;
-mod rng;
 mod sizes;
 mod status;
 mod storage;

@@ -1,16 +1,17 @@
 //! Puts partitions, pauses and kills between any two actions, also in the middle of a task.
 
-use super::rng::Rng;
+use rng::Rng;
+
 use crate::action::{Action, DiskChange, Loss, Machine, Machines, Signal};
 
 /// Inserts faults at or after the position `first`. Each ends a few actions later.
 pub(super) fn insert(actions: &mut Vec<Action>, first: usize, machines: &Machines, rng: &mut Rng) {
     for _ in 0..rng.pick(&[0, 0, 1, 1, 2, 4]) {
-        let position = rng.between(first, actions.len());
+        let position = rng.between_usize(first, actions.len());
         let Some(victim) = recently_started(&actions[..position], rng) else { continue };
-        let (begin, end) = match rng.between(1, 3) {
+        let (begin, end) = match rng.between_usize(1, 3) {
             1 => {
-                let others = rng.between(0, 2);
+                let others = rng.between_usize(0, 2);
                 let mut side = rng.some(machines, others);
                 side.insert(victim);
                 (Action::Partition(side), Action::Partition(Machines::new()))
@@ -20,8 +21,8 @@ pub(super) fn insert(actions: &mut Vec<Action>, first: usize, machines: &Machine
         };
         // The longest time exceeds `DEAD_AFTER`, so that the autopilot acts.
         let lasting = Action::Wait(rng.pick(&[0, 500, 2500, 8000]));
-        let delay = Action::Wait(100 * rng.between(0, 12) as u64);
-        let end_position = (position + rng.between(0, 5)).min(actions.len());
+        let delay = Action::Wait(100 * rng.between_usize(0, 12) as u64);
+        let end_position = (position + rng.between_usize(0, 5)).min(actions.len());
         actions.splice(end_position..end_position, [lasting, end]);
         actions.splice(position..position, [delay, begin]);
     }
@@ -33,9 +34,9 @@ pub(super) fn insert_consultation(actions: &mut Vec<Action>, first: usize, machi
         return;
     }
     // Half of them meet a cluster that is whole, and the others whatever the tasks have made of it.
-    let position = if rng.percent(50) { first } else { rng.between(first, actions.len()) };
+    let position = if rng.percent(50) { first } else { rng.between_usize(first, actions.len()) };
     let Some(victim) = recently_started(&actions[..position], rng) else { return };
-    let others = rng.between(0, 1);
+    let others = rng.between_usize(0, 1);
     let mut side = rng.some(machines, others);
     side.insert(victim);
     let (begin, end) = match rng.pick(&[
@@ -56,7 +57,8 @@ pub(super) fn insert_consultation(actions: &mut Vec<Action>, first: usize, machi
 pub(super) fn insert_damage(actions: &mut Vec<Action>, position: usize, rng: &mut Rng) {
     let count = rng.pick(&[0, 1, 1, 2]);
     let victims = rng.some(&[1, 2, 3].into(), count);
-    let mut damage = |machine: &Machine| Action::Disk(DiskChange::Damage(*machine, rng.between(0, 999_999) as u64));
+    let mut damage =
+        |machine: &Machine| Action::Disk(DiskChange::Damage(*machine, rng.between_usize(0, 999_999) as u64));
     let mut steps: Vec<Action> = victims.iter().map(&mut damage).collect();
     steps.extend(victims.iter().map(|machine| Action::Start(*machine)));
     // The first scrub begins a second after a start.

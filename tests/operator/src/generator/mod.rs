@@ -4,10 +4,10 @@
 //! often. The list is made before it runs, from what the operator believes, and so it is the same for each run.
 
 mod faults;
-pub(crate) mod rng;
 mod tasks;
 
-use self::rng::Rng;
+use rng::Rng;
+
 use self::tasks::TASKS;
 use crate::action::{Action, DiskChange, Flags, MACHINES_MAX, Machine, Machines, Program, Signal};
 
@@ -76,9 +76,9 @@ pub fn generate(seed: u64, abilities: &Abilities) -> Vec<Action> {
 
     let supported = TASKS.iter().filter(|task| abilities.supports(task.name));
     let weighted: Vec<_> = supported.flat_map(|task| std::iter::repeat_n(task, task.weight)).collect();
-    let enabled: Vec<_> = (0..plan.rng.between(2, 3)).map(|_| plan.rng.pick(&weighted)).collect();
+    let enabled: Vec<_> = (0..plan.rng.between_usize(2, 3)).map(|_| plan.rng.pick(&weighted)).collect();
     let mut chosen = enabled.clone();
-    chosen.extend((0..plan.rng.between(0, 2)).map(|_| plan.rng.pick(&enabled)));
+    chosen.extend((0..plan.rng.between_usize(0, 2)).map(|_| plan.rng.pick(&enabled)));
     for task in plan.rng.shuffled(chosen) {
         (task.plan)(&mut plan);
         plan.pause_for_a_while();
@@ -119,7 +119,7 @@ impl Plan {
     /// Founds the first cluster.
     fn deploy(&mut self, program: Program) {
         let first = self.running.clone();
-        let ipv6 = match self.rng.between(1, 4) {
+        let ipv6 = match self.rng.between_usize(1, 4) {
             1 => first.clone(),
             2 => self.unused(),
             3 => self.rng.some(&(1..=MACHINES_MAX).collect(), 4),
@@ -215,7 +215,7 @@ impl Plan {
     }
 
     fn millis(&mut self, from: usize, to: usize) -> u64 {
-        100 * self.rng.between(from / 100, to / 100) as u64
+        100 * self.rng.between_usize(from / 100, to / 100) as u64
     }
 
     fn wait(&mut self, millis_from: usize, millis_to: usize) {

@@ -33,7 +33,7 @@ pub(super) const TASKS: [Task; 18] = [
 
 /// Moves some or all members to the current release.
 pub(super) fn upgrade(plan: &mut Plan) {
-    let count = plan.rng.between(0, plan.running.len());
+    let count = plan.rng.between_usize(0, plan.running.len());
     for machine in plan.rng.some(&plan.running, count) {
         plan.push(Action::Upgrade(machine));
         restart_with_other_flags(plan, machine);
@@ -45,7 +45,7 @@ pub(super) fn upgrade(plan: &mut Plan) {
 
 /// A rolling restart, which may end halfway.
 fn change_flags(plan: &mut Plan) {
-    let count = plan.rng.between(1, plan.running.len());
+    let count = plan.rng.between_usize(1, plan.running.len());
     for machine in plan.rng.some(&plan.running, count) {
         restart_with_other_flags(plan, machine);
     }
@@ -60,7 +60,7 @@ fn restart_with_other_flags(plan: &mut Plan, machine: Machine) {
 }
 
 pub(super) fn add_spares(plan: &mut Plan) {
-    let count = plan.rng.between(1, 3);
+    let count = plan.rng.between_usize(1, 3);
     add_machines(plan, count);
 }
 
@@ -73,7 +73,7 @@ fn add_machines(plan: &mut Plan, count: usize) {
 }
 
 fn scale_up(plan: &mut Plan) {
-    plan.size = (plan.size + plan.rng.between(1, 2)).min(5);
+    plan.size = (plan.size + plan.rng.between_usize(1, 2)).min(5);
     let missing = plan.size.saturating_sub(plan.running.len());
     let is_size_first = plan.rng.percent(50);
     if !is_size_first {
@@ -88,7 +88,7 @@ fn scale_up(plan: &mut Plan) {
 
 /// The careless operator switches machines off without a look at which ones the autopilot has removed.
 fn scale_down(plan: &mut Plan) {
-    plan.size = plan.size.saturating_sub(plan.rng.between(1, 2)).max(1);
+    plan.size = plan.size.saturating_sub(plan.rng.between_usize(1, 2)).max(1);
     set_size(plan);
     plan.wait(0, 12_000);
     if plan.rng.percent(60) {
@@ -158,7 +158,7 @@ fn wipe(plan: &mut Plan) {
 /// Makes a new machine from the image of a member, or repairs a member with the files of another one.
 fn clone_machine(plan: &mut Plan) {
     let from = plan.any_running();
-    let to = plan.rng.between(1, plan.used.len() + 1).min(MACHINES_MAX.into()) as Machine;
+    let to = plan.rng.between_usize(1, plan.used.len() + 1).min(MACHINES_MAX.into()) as Machine;
     plan.push(Action::Disk(DiskChange::Clone { from, to }));
     plan.start(from);
     plan.start(to);
@@ -207,12 +207,12 @@ fn start_twin(plan: &mut Plan) {
 
 /// Lets the name lead to too few machines, to stopped ones, or to addresses at which nothing has ever run.
 fn change_dns(plan: &mut Plan) {
-    let candidates = match plan.rng.between(1, 3) {
+    let candidates = match plan.rng.between_usize(1, 3) {
         1 => plan.running.clone(),
         2 => plan.used.clone(),
         _ => (1..=MACHINES_MAX).collect(),
     };
-    let count = plan.rng.between(0, candidates.len());
+    let count = plan.rng.between_usize(0, candidates.len());
     let listed = plan.rng.some(&candidates, count);
     plan.list(listed);
 }

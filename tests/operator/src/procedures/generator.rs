@@ -3,10 +3,11 @@
 //! The procedures follow the public manuals and scripts of the products that they name, and vary what those leave to
 //! the operator. Each begins with all members running, and ends with a `Write` at all members.
 
+use rng::Rng;
+
 use super::step::{Disk, Identity, Launch, Manner, Part, Placement, Restore, Source, Step, Tools};
 use super::text::LAYOUTS;
 use crate::action::{Machine, Machines};
-use crate::generator::rng::Rng;
 
 /// A procedure, with its weights for one member and for three.
 type Row = (fn(&mut Plan), usize, usize);
@@ -43,7 +44,7 @@ pub fn generate(seed: u64) -> Vec<Step> {
     plan.write();
     let weighted = |&(procedure, one, three): &Row| vec![procedure; if has_three { three } else { one }];
     let choices: Vec<fn(&mut Plan)> = PROCEDURES.iter().flat_map(weighted).collect();
-    for _ in 0..plan.rng.between(2, if has_three { 2 } else { 4 }) {
+    for _ in 0..plan.rng.between_usize(2, if has_three { 2 } else { 4 }) {
         plan.rng.pick(&choices)(&mut plan);
     }
     // What a procedure leaves behind may only show at the next start.

@@ -8,9 +8,9 @@ use archive::{Archive, Error, Replay, Span, Target, Time, Workspace};
 use disk::MemDisk;
 use mvcc::RangeQuery;
 use proto::etcdserverpb::RangeRequest;
+use rng::Rng;
 
 use crate::model::Model;
-use crate::rng::Rng;
 use crate::simulation::Simulation;
 
 /// What the archive promises once the faults are over.
@@ -34,7 +34,7 @@ impl Simulation {
         let spans = archive.spans().expect("the archive can be listed");
         let times: Vec<Time> = spans.iter().flat_map(|span| [span.snapshot.position.time(), span.end.time()]).collect();
         assert!(times.is_sorted(), "the archive's time goes back: {times:?}");
-        let span = &spans[archiving.rng.index(spans.len())];
+        let span = &spans[archiving.rng.below_usize(spans.len())];
         check_span(&archive, span, &workspace, &self.consensus.model, &mut archiving.rng);
         let newest = archive.replay(Target::Newest, &workspace, &mut |_| {}).expect("the newest state restores");
         check_keys(&newest, &self.consensus.model);
@@ -99,7 +99,7 @@ fn check_span(archive: &Archive, span: &Span, workspace: &Workspace, model: &Mod
     if changes.is_empty() {
         return;
     }
-    let at = rng.index(changes.len());
+    let at = rng.below_usize(changes.len());
     let replay = archive.replay(Target::Revision(changes[at].0), workspace, &mut |_| {}).expect("a revision restores");
     assert_eq!(replay.position().revision, changes[at].0);
     check_keys(&replay, model);

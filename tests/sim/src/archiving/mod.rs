@@ -13,10 +13,10 @@ use archive::{Key, Marks, Notice, Time, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::Role;
 use node::loops::ApplierMessage;
+use rng::Rng;
 
 use self::store::FaultyStore;
 use crate::member::{Host, Running};
-use crate::rng::Rng;
 use crate::simulation::{SimEvent, Simulation};
 
 /// After so long without harm, the members must know what the store has.
@@ -88,14 +88,14 @@ impl archive::Member for View<'_> {
     }
 
     fn random(&mut self) -> [u8; 32] {
-        std::array::from_fn(|_| self.rng.next() as u8)
+        std::array::from_fn(|_| self.rng.next_u64() as u8)
     }
 }
 
 impl Archiving {
     /// Has its own random numbers.
     pub fn new(seed: u64, is_tampered: bool) -> Archiving {
-        let mut rng = Rng::new(seed.rotate_left(32) ^ 0xa5c1);
+        let mut rng = Rng::scrambled(seed.rotate_left(32) ^ 0xa5c1);
         let mut seconds = |from, to| Duration::from_secs(rng.between(from, to));
         let policy = Policy { snapshot_interval: seconds(4, 40), retention: seconds(5, 60) };
         Archiving {
@@ -103,7 +103,7 @@ impl Archiving {
             key: rng.permille(500).then(|| Key::new([seed as u8; 32])),
             policy,
             object_bytes: rng.between(1 << 10, 32 << 10) as usize,
-            fault_permille: [0, 20, 100][rng.index(3)],
+            fault_permille: [0, 20, 100][rng.below_usize(3)],
             is_mixed: rng.permille(300),
             is_tampered,
             away_until: Duration::ZERO,

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-
-use crate::rng::Rng;
+use rng::Rng;
 
 pub struct FaultyStore(Mutex<Contents>);
 
@@ -55,7 +54,7 @@ impl FaultyStore {
 
     /// A copy without faults.
     pub fn healthy_copy(&self) -> FaultyStore {
-        let copy = FaultyStore::new(Rng::new(0));
+        let copy = FaultyStore::new(Rng::scrambled(0));
         copy.contents().objects = self.contents().objects.clone();
         copy
     }
@@ -109,7 +108,7 @@ impl Contents {
     }
 
     fn take_any(&mut self) -> Option<(String, Bytes)> {
-        let name = self.objects.keys().nth(self.rng.index(self.objects.len().max(1)))?.clone();
+        let name = self.objects.keys().nth(self.rng.below_usize(self.objects.len().max(1)))?.clone();
         self.objects.remove_entry(&name)
     }
 
@@ -119,7 +118,7 @@ impl Contents {
 
     fn deliver_delayed(&mut self) {
         if !self.delayed.is_empty() && self.rng.permille(200) {
-            let (name, content) = self.delayed.swap_remove(self.rng.index(self.delayed.len()));
+            let (name, content) = self.delayed.swap_remove(self.rng.below_usize(self.delayed.len()));
             self.late_writes += u64::from(self.create(&name, content).is_ok());
         }
     }

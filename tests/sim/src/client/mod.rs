@@ -11,6 +11,7 @@ use bytes::Bytes;
 use node::{Event, Proposal, ProposalKind};
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest, RequestHeader, V2Request};
+use rng::Rng;
 use state::Version;
 use state::quota::Quota;
 
@@ -18,7 +19,6 @@ use crate::check::Invocation;
 use crate::event_counts::EventKind;
 use crate::member::Running;
 use crate::options::InjectedBug;
-use crate::rng::Rng;
 use crate::simulation::{MemberEvent, Requester, SimEvent, Simulation};
 
 pub use self::op::Op;
@@ -63,7 +63,7 @@ impl Client {
             let ttl_ms = if self.rng.permille(700) { self.rng.between(1000, 4000) } else { 0 };
             return Op::V2Put { path, value: format!("{}-{}", self.number, self.ops), ttl_ms };
         }
-        let value = Bytes::from(format!("{}-{}-{}", self.number, self.ops, "v".repeat(self.rng.index(100))));
+        let value = Bytes::from(format!("{}-{}-{}", self.number, self.ops, "v".repeat(self.rng.below_usize(100))));
         let key = key(self.rng.below(KEYS));
         let id = self.rng.between(1, LEASES) as i64;
         match self.rng.below(100) {
@@ -79,8 +79,8 @@ impl Client {
             87..91 => Op::Grant { id, ttl_secs: self.rng.between(1, 10) as i64 },
             91..93 => Op::Revoke { id },
             93..98 => Op::KeepAlive { id },
-            98 => Op::AddUser { name: USERS[self.rng.index(USERS.len())] },
-            _ => Op::DeleteUser { name: USERS[self.rng.index(USERS.len())] },
+            98 => Op::AddUser { name: USERS[self.rng.below_usize(USERS.len())] },
+            _ => Op::DeleteUser { name: USERS[self.rng.below_usize(USERS.len())] },
         }
     }
 
@@ -105,7 +105,7 @@ impl Simulation {
         if self.closing {
             return;
         }
-        let member = self.rng.index(self.hosts.len());
+        let member = self.rng.below_usize(self.hosts.len());
         let later = Duration::from_millis(self.rng.between(10, 200));
         if self.hosts[member].running.is_none() || self.clients[number].pending.is_some() {
             return self.schedule.after(later, SimEvent::Client { client: number });

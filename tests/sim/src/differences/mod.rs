@@ -109,7 +109,7 @@ impl Simulation {
     /// Alters the data of this member or of the leader, and perhaps of a second one in the same way.
     pub fn make_data_differ(&mut self, member: usize) {
         let first = self.current_leader().filter(|_| self.rng.permille(500)).unwrap_or(member);
-        let second = self.rng.index(self.hosts.len());
+        let second = self.rng.below_usize(self.hosts.len());
         let value = self.rng.permille(400).then(|| format!("wrong-{}", self.rng.below(2)));
         for victim in [first, second] {
             let right: Vec<usize> = self.members_with(Data::Right).collect();
@@ -125,7 +125,7 @@ impl Simulation {
         // A member that has been away needs a snapshot, which may come from the wrong side.
         let right: Vec<usize> = self.members_with(Data::Right).filter(|it| self.hosts[*it].running.is_some()).collect();
         if !right.is_empty() && self.rng.permille(500) {
-            let away = right[self.rng.index(right.len())];
+            let away = right[self.rng.below_usize(right.len())];
             let downtime = Duration::from_millis(self.rng.between(2000, 6000));
             self.crash_for(away, false, downtime);
         }

@@ -75,7 +75,7 @@ pub fn spoil_newest_meta_page(disk: &MemDisk, path: &Path) -> bool {
 impl Simulation {
     pub fn damage_file(&mut self, member: usize) {
         let dir = member_dir();
-        let seed = self.rng.next();
+        let seed = self.rng.next_u64();
         let host = &mut self.hosts[member];
         let earlier = host.damage.earlier_disk.replace(host.disk.fork(seed));
         if host.damage.has_any || host.disk.is_cut() || host.is_repairing() {
@@ -92,7 +92,7 @@ impl Simulation {
         };
         // Most pages of a small database are free, so several are hit. One of them may be a meta page, with the seal.
         let hits = if path == dir.db() { self.rng.between(1, 4) } else { 1 };
-        let seeds: Vec<u64> = (0..hits).map(|_| self.rng.next()).collect();
+        let seeds: Vec<u64> = (0..hits).map(|_| self.rng.next_u64()).collect();
         let host = &mut self.hosts[member];
         let meta_pages = |disk: &MemDisk| {
             content(disk, &dir.db()).map(|db| db.into_iter().take(2 * PAGE_BYTES).collect::<Vec<u8>>())
@@ -130,7 +130,7 @@ impl Simulation {
     /// of it that nothing was changed in.
     fn check_start_from_damaged_log(&mut self, member: usize, earlier: Option<&MemDisk>) {
         let dir = member_dir();
-        let copy = self.hosts[member].disk.fork(self.rng.next());
+        let copy = self.hosts[member].disk.fork(self.rng.next_u64());
         let names = copy.list(dir.wal()).unwrap_or_default();
         let segments: Vec<PathBuf> =
             names.iter().filter(|name| wal::is_segment_name(name)).map(|name| dir.wal().join(name)).collect();
@@ -139,7 +139,7 @@ impl Simulation {
             files.read_log(dir.wal(), |at| wal::read_all(&copy, dir.wal(), at)).map(|(_, log)| log.entries)
         };
         let Ok(sound) = read() else { return };
-        spoil_file(&copy, earlier, &segments[self.rng.index(segments.len())], self.rng.next());
+        spoil_file(&copy, earlier, &segments[self.rng.below_usize(segments.len())], self.rng.next_u64());
         match read() {
             Err(error) => assert!(error.is_damage(), "{error}"),
             Ok(entries) => {

@@ -33,7 +33,7 @@ impl Simulation {
         let next = Duration::from_millis(self.rng.between(50, gap_max.max(51)));
         self.schedule.after(next, SimEvent::Fault);
         let living: Vec<usize> = (0..self.hosts.len()).filter(|member| self.hosts[*member].running.is_some()).collect();
-        let Some(member) = living.get(self.rng.index(living.len().max(1))).copied() else { return };
+        let Some(member) = living.get(self.rng.below_usize(living.len().max(1))).copied() else { return };
         if self.options.differing_hosts > 0 && self.rng.permille(300) {
             return self.make_data_differ(member);
         }

@@ -84,9 +84,9 @@ impl SimulatedMachines {
     fn restore(&self, database: &[u8], machines: &Machines) {
         let mut world = self.tasks.world();
         let member = |machine: &Machine| InitialMember { name: name_of(*machine), peer_urls: vec![peer_url(*machine)] };
-        let token = format!("restored-{:x}", world.rng.next());
+        let token = format!("restored-{:x}", world.rng.next_u64());
         for machine in machines {
-            let directory = Directory::empty(world.rng.next());
+            let directory = Directory::empty(world.rng.next_u64());
             let snapshot = Path::new("/snapshot.db");
             let file = directory.disk.open(snapshot, Open::CreateNew { mode: 0o600 });
             file.and_then(|file| file.write_all_at(0, database)).expect("a disk without faults");
@@ -175,10 +175,10 @@ impl Backend for SimulatedMachines {
 
     fn change_disk(&mut self, change: &DiskChange) {
         let copy_of = |machine: &Machine| {
-            let seed = self.tasks.world().rng.next();
+            let seed = self.tasks.world().rng.next_u64();
             self.tasks.world().directory(*machine).copy(seed)
         };
-        let seed = self.tasks.world().rng.next();
+        let seed = self.tasks.world().rng.next_u64();
         let attached = match change {
             DiskChange::Wipe(machine) => vec![(*machine, Directory::empty(seed))],
             DiskChange::Damage(..) => panic!("only `sim --damage` simulates repairs"),

@@ -59,7 +59,7 @@ impl Tasks {
         let mut world = self.world();
         let serving = world.members().filter(|(_, member)| member.is_published && !member.is_learner());
         let pids: Vec<Pid> = serving.map(|(process, _)| process.pid).filter(|pid| pid.machine != STAGING).collect();
-        pids.get(world.rng.index(pids.len())).copied()
+        pids.get(world.rng.below_usize(pids.len())).copied()
     }
 
     async fn write(&self, via: Pid, key: u64) -> Response<()> {

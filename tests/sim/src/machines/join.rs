@@ -57,7 +57,7 @@ impl Tasks {
         let joiner = member_options::joiner(config);
         let mut record = self.world().directory(pid.machine).record.clone();
         if record.nonce.is_empty() {
-            record.nonce = format!("{:x}", self.world().rng.next());
+            record.nonce = format!("{:x}", self.world().rng.next_u64());
         }
         self.world().process(pid).ok_or(NO_MEMBER)?.offer = Some(joiner.offer(&record));
         let began = self.now();

@@ -48,7 +48,7 @@ impl World {
         let record = Record { set_aside: Some("removed".to_owned()), ..Record::default() };
         let mut set_aside_at = std::mem::take(&mut self.directory(pid.machine).set_aside_at);
         set_aside_at.push(self.schedule.now());
-        *self.directory(pid.machine) = Directory { record, set_aside_at, ..Directory::empty(self.rng.next()) };
+        *self.directory(pid.machine) = Directory { record, set_aside_at, ..Directory::empty(self.rng.next_u64()) };
         self.schedule.after(Duration::ZERO, (Some(pid), Work::StartAnew));
         self.count("data set aside");
     }

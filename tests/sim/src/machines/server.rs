@@ -85,7 +85,7 @@ impl Tasks {
     fn boot(&self, pid: Pid, config: &Config, first_start: Option<FirstStart>) -> Result<BootedMember, BootError> {
         let mut world = self.world();
         let disk = Arc::new(world.directory(pid.machine).disk.clone());
-        let options = member_options::boot_options(config, disk, world.rng.next()).expect("the flags were checked");
+        let options = member_options::boot_options(config, disk, world.rng.next_u64()).expect("the flags were checked");
         let mut options = BootOptions { wal_segment_bytes: SEGMENT_BYTES, ..options };
         if let Some(start) = first_start {
             options.initial_cluster = start.members;

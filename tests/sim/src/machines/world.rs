@@ -10,12 +10,12 @@ use datadir::joining::{Offer, PeerCall, Record};
 use disk::{Disk, MemDisk};
 use node::{Event, LearnerQuestion, Now};
 use operator::{ClientEvent, Machine, Network, Observation};
+use rng::Rng;
 
 use super::compare::Comparison;
 use super::member::{Member, MemberWork};
 use super::removal::Reported;
 use crate::member::UNIX_MILLIS_AT_START;
-use crate::rng::Rng;
 use crate::schedule::Schedule;
 
 /// The machine of the staging cluster. The operator's machines begin at 1.
@@ -134,7 +134,7 @@ impl Directory {
 
 impl World {
     pub fn new(seed: u64) -> World {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::scrambled(seed);
         World {
             delay_max_us: rng.between(500, 20_000),
             loss_permille: rng.below(60),
@@ -159,7 +159,7 @@ impl World {
     }
 
     pub fn directory(&mut self, machine: Machine) -> &mut Directory {
-        self.directories.entry(machine).or_insert_with(|| Directory::empty(self.rng.next()))
+        self.directories.entry(machine).or_insert_with(|| Directory::empty(self.rng.next_u64()))
     }
 
     /// `None` if it has ended.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use datadir::boot::InitialMember;
 use node::member_id;
 use proto::raftpb::Message;
+use rng::Rng;
 
 use crate::archiving::Archiving;
 use crate::check::{Consensus, History, LeaseCheck};
@@ -19,7 +20,6 @@ use crate::model::Model;
 use crate::network::Network;
 use crate::operator::Operator;
 use crate::options::Options;
-use crate::rng::Rng;
 use crate::scenario::CallResult;
 use crate::schedule::Schedule;
 use crate::watcher::SimulatedWatcher;
@@ -205,7 +205,7 @@ const REPORT_EVERY: u64 = 50_000;
 
 impl Simulation {
     pub fn new(options: Options) -> Self {
-        let mut rng = Rng::new(options.seed);
+        let mut rng = Rng::scrambled(options.seed);
         let initial_members: Vec<InitialMember> = (0..options.members)
             .map(|n| InitialMember { name: format!("m{n}"), peer_urls: vec![format!("http://m{n}:2380")] })
             .collect();

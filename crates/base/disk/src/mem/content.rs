@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rng::Rng;
+use rng::Rng;
+
 use super::sparse::{Sparse, touched};
 
 /// The size of an atomic disk write.

@@ -8,7 +8,6 @@ mod cache;
 mod content;
 mod faults;
 mod file;
-mod rng;
 mod sparse;
 mod tree;
 
@@ -20,10 +19,11 @@ use std::sync::Arc;
 pub use content::SECTOR;
 pub use faults::{Counters, Fault, Operation};
 
+use rng::Rng;
+
 use crate::{Disk, File, Metadata, Open};
 use faults::{Faults, Turn, power_is_gone};
 use file::MemFile;
-use rng::Rng;
 use tree::{Node, Tree};
 
 /// A seeded in-memory disk. Clones are handles to the same disk, like processes on one machine.
@@ -47,14 +47,8 @@ struct Machine {
 
 impl MemDisk {
     pub fn new(seed: u64) -> MemDisk {
-        let machine = Machine {
-            tree: Tree::new(),
-            faults: Faults::default(),
-            rng: Rng::new(seed),
-            epoch: 0,
-            next_handle: 0,
-            used: 0,
-        };
+        let machine =
+            Machine { tree: Tree::new(), faults: Faults::default(), rng: Rng(seed), epoch: 0, next_handle: 0, used: 0 };
         MemDisk { shared: Arc::new(Mutex::new(machine)), epoch: 0 }
     }
 
@@ -95,7 +89,7 @@ impl MemDisk {
     /// Open files belong to the original.
     pub fn fork(&self, seed: u64) -> MemDisk {
         let mut machine = self.machine().clone();
-        machine.rng = Rng::new(seed);
+        machine.rng = Rng(seed);
         machine.epoch = 0;
         MemDisk { shared: Arc::new(Mutex::new(machine)), epoch: 0 }
     }

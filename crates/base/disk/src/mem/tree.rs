@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path};
 
+use rng::Rng;
+
 use super::content::Content;
-use super::rng::Rng;
 use super::sparse::CHUNK;
 
 pub(super) type Ino = u64;

@@ -107,30 +107,26 @@ impl Cluster {
 #[test]
 fn only_commands_change_the_settings() {
     for seed in 1..60_u64 {
-        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let mut below = |bound: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) % bound
-        };
+        let mut rng = rng::Rng(seed);
         let mut own = Cluster::new(1, 3);
         let mut other = Cluster::new(2, 1);
         let mut wanted = (Some(3), false);
         let mut export = own.pairs();
         for step in 0..40 {
-            match below(10) {
+            match rng.below(10) {
                 0 => {
-                    wanted = (Some(3 + below(3) as usize), below(2) == 0);
+                    wanted = (Some(3 + rng.below(3) as usize), rng.below(2) == 0);
                     own.command(|stored| (stored.size, stored.is_paused) = wanted);
                 }
                 1 => {
-                    let (size, is_paused) = (Some(1 + below(7) as usize), below(2) == 0);
+                    let (size, is_paused) = (Some(1 + rng.below(7) as usize), rng.below(2) == 0);
                     other.command(|stored| (stored.size, stored.is_paused) = (size, is_paused));
                 }
                 // etcd's make-mirror puts one key at a time, and the leader may act between any two.
                 2 | 3 => {
-                    for (key, value) in if below(2) == 0 { other.pairs() } else { export.clone() } {
+                    for (key, value) in if rng.below(2) == 0 { other.pairs() } else { export.clone() } {
                         own.write([(key, Some(value))]);
-                        if below(3) == 0 {
+                        if rng.below(3) == 0 {
                             own.repair();
                         }
                     }

@@ -70,19 +70,16 @@ fn impossible_pages_are_refused() {
 /// If a page can be decoded, all accessors must work.
 #[test]
 fn mutated_pages_are_refused_or_readable() {
-    let mut seed = 1u64;
-    let mut next = |bound: usize| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (seed >> 33) as usize % bound
-    };
+    let mut rng = testkit::Rng(1);
     let mut readable = 0;
     for round in 0..20_000 {
         let mut bytes = if round % 2 == 0 { leaf() } else { branch() };
-        for _ in 0..1 + next(3) {
-            let at = next(if round % 3 == 0 { 512 } else { 96 });
-            bytes[at] = if next(2) == 0 { next(256) as u8 } else { bytes[at] ^ 1 << next(8) };
+        for _ in 0..1 + rng.below_usize(3) {
+            let at = rng.below_usize(if round % 3 == 0 { 512 } else { 96 });
+            bytes[at] =
+                if rng.below_usize(2) == 0 { rng.below_usize(256) as u8 } else { bytes[at] ^ 1 << rng.below_usize(8) };
         }
-        bytes.truncate(512 - if next(8) == 0 { next(512) } else { 0 });
+        bytes.truncate(512 - if rng.below_usize(8) == 0 { rng.below_usize(512) } else { 0 });
         let Ok(page) = Page::decode(9, Bytes::from(bytes)) else { continue };
         readable += 1;
         for i in 0..page.count() {

@@ -229,22 +229,18 @@ mod tests {
 
     #[test]
     fn agrees_with_a_plain_set() {
-        let mut seed = 1u64;
-        let mut next = |bound: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % bound
-        };
+        let mut rng = testkit::Rng(1);
         let mut free = FreeList::default();
         let mut model = std::collections::BTreeSet::new();
         let (mut long_runs, mut refusals) = (0, 0);
         for _ in 0..3000 {
-            if next(2) == 0 {
-                let id = 2 + next(400);
+            if rng.below(2) == 0 {
+                let id = 2 + rng.below(400);
                 if model.insert(id) {
                     free.add(id, 1);
                 }
             } else {
-                let count = 1 + next(4);
+                let count = 1 + rng.below(4);
                 let expected = model.iter().copied().find(|id| (*id..id + count).all(|page| model.contains(&page)));
                 assert_eq!(free.allocate(count), expected);
                 long_runs += u32::from(count > 1 && expected.is_some());

@@ -15,8 +15,8 @@ pub(super) struct IntervalTree {
     nodes: Vec<Node>,
     free: Vec<u32>,
     root: u32,
-    /// State of the random generator for priorities, which only affect the shape of the tree.
-    random: u64,
+    /// Draws the priorities, which only affect the shape of the tree.
+    rng: rng::Rng,
 }
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ struct Node {
 
 impl Default for IntervalTree {
     fn default() -> IntervalTree {
-        IntervalTree { nodes: Vec::new(), free: Vec::new(), root: NIL, random: 0x9e37_79b9_7f4a_7c15 }
+        IntervalTree { nodes: Vec::new(), free: Vec::new(), root: NIL, rng: rng::Rng(0) }
     }
 }
 
@@ -117,10 +117,7 @@ impl IntervalTree {
     }
 
     fn allocate(&mut self, start: Bytes, end: RangeEnd, member: u32) -> u32 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        let priority = (self.random >> 32) as u32;
+        let priority = self.rng.next_u64() as u32;
         let node = Node { start, end_max: end.clone(), end, priority, left: NIL, right: NIL, members: vec![member] };
         match self.free.pop() {
             Some(at) => {

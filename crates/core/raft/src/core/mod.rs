@@ -27,13 +27,13 @@ mod validate;
 use std::collections::BTreeSet;
 
 use proto::raftpb::{ConfState, Entry, HardState, Message, MessageType};
+use rng::Rng;
 
 use crate::confchange;
 use crate::config::Config;
 use crate::error::Error;
 use crate::log::RaftLog;
 use crate::raw_node::{AnyConfChange, ReadState, SoftState};
-use crate::rng::Rng;
 use crate::storage::Storage;
 use crate::tracker::{Configuration, Inflights, Progress, ProgressMap};
 use crate::{LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD, NONE};
@@ -112,7 +112,7 @@ impl<S: Storage> Raft<S> {
             election_elapsed: 0,
             heartbeat_elapsed: 0,
             randomized_election_timeout: 0,
-            rng: Rng::new(config.seed ^ config.id.rotate_left(32)),
+            rng: Rng(config.seed ^ config.id.rotate_left(32)),
             messages: Vec::new(),
             messages_after_append: Vec::new(),
             read_states: Vec::new(),
@@ -247,7 +247,8 @@ impl<S: Storage> Raft<S> {
         self.leader = NONE;
         self.election_elapsed = 0;
         self.heartbeat_elapsed = 0;
-        self.randomized_election_timeout = self.config.election_ticks + self.rng.below(self.config.election_ticks);
+        self.randomized_election_timeout =
+            self.config.election_ticks + self.rng.below_usize(self.config.election_ticks);
         let last = self.log.last_index();
         let inflights = self.empty_inflights();
         for (&id, progress) in &mut self.progress {

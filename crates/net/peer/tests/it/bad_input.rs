@@ -143,15 +143,9 @@ fn a_body_above_the_limit_is_refused() {
 #[test]
 fn random_bytes_change_nothing() {
     let peer = TestPeer::start(1);
-    let mut seed = 0x2545_f491_4f6c_dd1du64;
-    let mut next = move || {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        seed
-    };
+    let mut rng = testkit::Rng(1);
     for round in 0..60 {
-        let noise: Vec<u8> = (0..next() % 600).map(|_| next() as u8).collect();
+        let noise: Vec<u8> = (0..rng.below(600)).map(|_| rng.next_u64() as u8).collect();
         let bytes = match round % 3 {
             0 => noise,
             1 => request("POST", "/raft", &[], &noise),

@@ -221,13 +221,7 @@ fn the_version_text_has_four_lines() {
 fn arbitrary_input_never_panics() {
     let seeds: u64 = std::env::var("QUORATE_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(300);
     for seed in 0..seeds {
-        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let mut next = |below: usize| {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            (state % below as u64) as usize
-        };
+        let mut rng = testkit::Rng(seed);
         const PARTS: [&str; 20] = [
             ":",
             "- ",
@@ -250,9 +244,10 @@ fn arbitrary_input_never_panics() {
             "listen-peer-urls: ",
             "log-outputs",
         ];
-        let text: String = (0..next(12)).map(|_| PARTS[next(PARTS.len())]).collect();
+        let text: String = (0..rng.below_usize(12)).map(|_| PARTS[rng.below_usize(PARTS.len())]).collect();
         drop(from_file(&text));
-        let args: Vec<String> = (0..next(4)).map(|_| format!("--{}={text}", FLAGS[next(FLAGS.len())].name)).collect();
+        let args: Vec<String> =
+            (0..rng.below_usize(4)).map(|_| format!("--{}={text}", FLAGS[rng.below_usize(FLAGS.len())].name)).collect();
         drop(load_args(&args.iter().map(String::as_str).collect::<Vec<_>>(), &[]));
     }
 }
