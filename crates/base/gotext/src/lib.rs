@@ -2,7 +2,7 @@
 //! and their scripts know these formats and error messages.
 //!
 //! The server's flags and the command-line tools share these functions. The crate knows no flag and no command, and
-//! depends on the standard library only.
+//! depends only on `jiff`, for the calendar.
 
 mod duration;
 mod encoding;

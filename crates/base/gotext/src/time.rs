@@ -1,4 +1,9 @@
 //! Times as nanoseconds since 1970 and in the format of RFC 3339, as in etcd's JSON.
+//!
+//! `jiff` does the calendar. Its own parser and printer accept other texts and fewer years than these functions.
+
+use jiff::SignedDuration;
+use jiff::civil::{self, Date, DateTime};
 
 /// Nanoseconds since 1970, UTC.
 pub type UnixNanos = i64;
@@ -8,6 +13,11 @@ pub const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
 
 const NANOS: i128 = 1_000_000_000;
 const DAY_SECS: i64 = 86_400;
+const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+
+/// The calendar repeats after this many years.
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_SECS: i64 = 146_097 * DAY_SECS;
 
 /// Formats a time as RFC 3339 in UTC, without trailing zeros in the fraction.
 pub fn format_time(nanos: UnixNanos) -> String {
@@ -29,9 +39,11 @@ pub fn format_unix_seconds(secs: i64) -> String {
 
 /// Like [`format_unix_seconds`], without the time zone: `2006-01-02T15:04:05`.
 pub fn format_date_time(secs: i64) -> String {
-    let (year, month, day) = date(secs.div_euclid(DAY_SECS));
-    let s = secs.rem_euclid(DAY_SECS);
-    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}", s / 3600, s / 60 % 60, s % 60)
+    // The years of `jiff` end at 9999, so whole cycles are counted apart.
+    let time = EPOCH + SignedDuration::from_secs(secs.rem_euclid(CYCLE_SECS));
+    let year = i64::from(time.year()) + secs.div_euclid(CYCLE_SECS) * CYCLE_YEARS;
+    let (month, day) = (time.month(), time.day());
+    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}", time.hour(), time.minute(), time.second())
 }
 
 /// Parses RFC 3339 with any offset. Returns `None` for [`ZERO_TIME`]; times out of range become the nearest one in
@@ -45,14 +57,16 @@ pub fn parse_time(text: &str) -> Result<Option<UnixNanos>, ParseTimeError> {
     let part = |from: usize, to: usize| number(bytes.get(from..to).ok_or(ParseTimeError)?);
     let (year, month, day) = (part(0, 4)?, part(5, 7)?, part(8, 10)?);
     let (hour, minute, second) = (part(11, 13)?, part(14, 16)?, part(17, 19)?);
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) || hour > 23 || minute > 59 || second > 59 {
+    if !(1..=31).contains(&day) || hour > 23 || minute > 59 || second > 59 {
         return Err(ParseTimeError);
     }
     let rest = bytes.get(19..).ok_or(ParseTimeError)?;
     let (fraction, rest) = fraction(rest)?;
-    let secs = days(year, month, day) * DAY_SECS + hour * 3600 + minute * 60 + second - offset(rest)?;
+    // A day beyond the end of its month counts into the next month.
+    let within_month = (day - 1) * DAY_SECS + hour * 3600 + minute * 60 + second;
+    let secs = month_start_secs(year, month)? + within_month - offset(rest)?;
     let nanos = i128::from(secs) * NANOS + i128::from(fraction);
-    if nanos == i128::from(days(1, 1, 1) * DAY_SECS) * NANOS {
+    if nanos == i128::from(month_start_secs(1, 1)?) * NANOS {
         return Ok(None);
     }
     Ok(Some(nanos.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64))
@@ -90,25 +104,10 @@ fn offset(rest: &[u8]) -> Result<i64, ParseTimeError> {
     }
 }
 
-/// Returns the days since 1970-01-01 in the proleptic Gregorian calendar. Years begin in March here, so that a leap day
-/// is the last day.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + of_year - 719_468
-}
-
-/// The inverse of [`days`]: year, month and day.
-fn date(days_since_1970: i64) -> (i64, i64, i64) {
-    let shifted = days_since_1970 + 719_468;
-    let mut year = shifted.div_euclid(146_097) * 400 + shifted.rem_euclid(146_097) / 366;
-    while days(year + 1, 3, 1) <= days_since_1970 {
-        year += 1;
-    }
-    let of_year = days_since_1970 - days(year, 3, 1);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    if month < 10 { (year, month + 3, day) } else { (year + 1, month - 9, day) }
+/// The seconds from 1970 to the start of a month. The year has at most four digits, and the month at most two.
+fn month_start_secs(year: i64, month: i64) -> Result<i64, ParseTimeError> {
+    let first_day = Date::new(year as i16, month as i8, 1).map_err(|_| ParseTimeError)?;
+    Ok(first_day.duration_since(EPOCH.date()).as_secs())
 }
 
 #[cfg(test)]
@@ -143,17 +142,26 @@ mod tests {
             (-1, "1969-12-31T23:59:59Z"),
             (253_402_300_799, "9999-12-31T23:59:59Z"),
             (-62_135_596_800, ZERO_TIME),
+            (253_402_300_800, "10000-01-01T00:00:00Z"),
+            (-62_167_219_201, "-001-12-31T23:59:59Z"),
+            (i64::MAX, "292277026596-12-04T15:30:07Z"),
+            (i64::MIN, "-292277022657-01-27T08:29:52Z"),
         ] {
             assert_eq!(format_unix_seconds(seconds), shown);
         }
     }
 
     #[test]
-    fn days_and_dates_are_inverse() {
+    fn formatting_and_parsing_are_inverse() {
         for day in (-106_000..106_000).step_by(13) {
-            let (y, m, d) = date(day);
-            assert_eq!(days(y, m, d), day);
+            let nanos = day * DAY_SECS * NANOS as i64;
+            assert_eq!(parse_time(&format_time(nanos)), Ok(Some(nanos)));
         }
+    }
+
+    #[test]
+    fn a_day_beyond_the_end_of_its_month_counts_into_the_next() {
+        assert_eq!(parse_time("2026-02-31T00:00:00Z"), parse_time("2026-03-03T00:00:00Z"));
     }
 
     #[test]
