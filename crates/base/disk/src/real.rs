@@ -95,7 +95,8 @@ impl Disk for RealDisk {
 
     fn free_bytes(&self, path: &Path) -> Option<u64> {
         // Some network and FUSE file systems report no size at all.
-        rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0).map(|disk| disk.f_bavail * disk.f_frsize)
+        let space = rustix::fs::statvfs(path).ok().filter(|space| space.f_blocks > 0)?;
+        Some(space.f_bavail.saturating_mul(space.f_frsize))
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::next_start::{Start, check_writable, unusable};
 use crate::peer_port;
 use config::{Config, Url};
+use disk::{Disk, RealDisk};
 use integrity_driver::IntegrityDriver;
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
@@ -71,11 +72,7 @@ impl Files {
 
 impl Inventory {
     fn look(&self) -> Found {
-        let disks = self.folders.iter().filter_map(|(_, path)| Some((rustix::fs::statvfs(path).ok()?, text_of(path))));
-        let disks: Vec<_> = disks.collect();
-        // Some file systems report no sizes at all, and others no inodes.
-        let with_sizes = disks.iter().filter(|(disk, _)| disk.f_blocks > 0);
-        let without_inodes = disks.iter().find(|(disk, _)| disk.f_files > 0 && disk.f_favail < FREE_INODES_MIN);
+        let paths = || self.folders.iter().map(|(_, path)| path);
         let folders = self.folders.iter().filter_map(|(setting, path)| unusable(setting, path, check_writable(path)));
         let next = self.start.next();
         let segments = self.integrity.needed_segments();
@@ -86,8 +83,8 @@ impl Inventory {
         };
         Found {
             certificates: self.certificates.files.iter().flat_map(facts_of).collect(),
-            room: with_sizes.map(|(disk, path)| (disk.f_bavail.saturating_mul(disk.f_frsize), path.clone())).min(),
-            path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
+            room: paths().filter_map(|path| Some((RealDisk.free_bytes(path)?, text_of(path)))).min(),
+            path_without_inodes: paths().find(|path| lacks_inodes(path)).map(|path| text_of(path)),
             log_damage: segments.as_ref().err().filter(|error| error.is_damage()).map(ToString::to_string),
             unusable: folders.chain(unusable_segment(segments)).chain(next.unusable).collect(),
             is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
@@ -95,6 +92,11 @@ impl Inventory {
             peer_port_opening: peer_port::opening(&self.certificates, &self.listen_peer_urls),
         }
     }
+}
+
+/// Some file systems report no inodes at all.
+fn lacks_inodes(folder: &Path) -> bool {
+    rustix::fs::statvfs(folder).is_ok_and(|found| found.f_files > 0 && found.f_favail < FREE_INODES_MIN)
 }
 
 /// A start opens them for writing, to lock them. The loss of a file or of the directory has a finding of its own.

@@ -4,6 +4,7 @@ use super::{Fault, Load, Site, confirm};
 use crate::BoxError;
 use crate::failover::members::{COUNT, Members};
 use crate::limits::clients::Report;
+use disk::{Disk, RealDisk};
 use rustix::fs::FallocateFlags;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -33,8 +34,8 @@ impl FreeSpace {
     fn fill(&self, disk: &Path) -> Result<bool, BoxError> {
         let filler = File::create(disk.join(FILLER))?;
         for _ in 0..FILL_ATTEMPTS {
-            let space = rustix::fs::statvfs(disk)?;
-            let excess = (space.f_bavail * space.f_frsize).saturating_sub(self.free_bytes);
+            let free = RealDisk.free_bytes(disk).ok_or("the free space is not known")?;
+            let excess = free.saturating_sub(self.free_bytes);
             if excess == 0 {
                 return Ok(true);
             }
