@@ -31,6 +31,7 @@ NETWORK_ERRORS = (OSError, http.client.HTTPException)
 WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # The folder that tests/install fills.
 CACHE = Path(os.environ.get("QUORATE_CACHE") or f"{tempfile.gettempdir()}/quorate-ci").resolve()
+FAULT_TOOLS = Path(__file__).resolve().with_name("faults")
 
 
 class Failed(Exception):
@@ -119,6 +120,11 @@ def output(done: subprocess.CompletedProcess[str], status: int = 0) -> str:
     """Checks the exit code. Returns the standard output of a success, and the error output of an expected failure."""
     check(done.returncode == status, f"{' '.join(done.args)} exits with {done.returncode}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
     return done.stderr if status else done.stdout
+
+
+def firewall(*words: Word) -> None:
+    """Runs tests/faults/firewall, whose header describes the words."""
+    output(attempt(FAULT_TOOLS / "firewall", *words))
 
 
 def copy_checkout(folder: Path) -> None:

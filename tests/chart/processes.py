@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from commands import Object, run, start
-from harness import Failed, eventually
+from harness import Failed, eventually, firewall
 from isolation import replace_file
 
 
@@ -118,9 +118,8 @@ def running(members: list[Container], host_names: list[str], folder: Path) -> It
 @contextmanager
 def cut_off(member: Container) -> Iterator[None]:
     """Meanwhile the member and its peers can't reach each other. Clients still reach all."""
-    rules = [f"{side} tcp dport 2380 reject with tcp reset" for side in (f"meta skgid {member.group}", f"ip daddr {member.address}")]
-    run("nft", "-f-", stdin="\n".join(["table ip cut {", "chain out {", "type filter hook output priority 0", *rules, "}", "}", ""]))
+    firewall("--reset", "set", "cut", f"group={member.group} to-port=2380", f"to={member.address} to-port=2380")
     try:
         yield
     finally:
-        run("nft", "delete", "table", "ip", "cut")
+        firewall("remove", "cut")

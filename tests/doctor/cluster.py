@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import harness
-from harness import Failed, Server, Word, eventually, fetch, output
+from harness import Failed, Server, Word, eventually, fetch, firewall, output
 
 Finding = dict[str, Any]
 EXIT_CODES = {"warning": 1, "critical": 2}
@@ -71,14 +71,15 @@ class Cluster(harness.Cluster):
 
     def block(self, *links: tuple[int, int]) -> None:
         """Drops what the first member of each pair sends to the peer port of the second."""
-        self.filter("".join(f"meta skgid {self.port(source)} tcp dport {self.port(target, 1)} drop;" for source, target in links))
+        self.filter(*(f"group={self.port(source)} to-port={self.port(target, 1)}" for source, target in links))
 
-    def filter(self, rules: str) -> None:
-        table = f"table inet drill{self.number} {{ chain out {{ type filter hook output priority 0; {rules} }}; }}"
-        subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
+    def filter(self, *rules: str, tracked: int | None = None) -> None:
+        """Replaces the rules of this cluster's firewall. Later rules can select the connections that the `tracked` member opens."""
+        options = [] if tracked is None else ["--track", str(self.port(tracked))]
+        firewall(*options, "set", f"drill{self.number}", *rules)
 
     def unblock(self) -> None:
-        subprocess.run(["nft", "delete", "table", "inet", f"drill{self.number}"], check=True)
+        firewall("remove", f"drill{self.number}")
 
     def id_of(self, member: int) -> str:
         return next(line.split(",")[0] for line in self.ctl("member", "list").splitlines() if self.peer_url(member) in line)

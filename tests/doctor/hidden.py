@@ -23,8 +23,8 @@ def is_healthy(c: Cluster, member: int, path: str) -> bool:
 
 
 def drop_large_packets(c: Cluster) -> None:
-    ports = ", ".join(str(c.port(member, 1)) for member in c.servers)
-    c.filter("".join(f"tcp {end} {{ {ports} }} meta length > 1400 drop;" for end in ("sport", "dport")))
+    ports = ",".join(str(c.port(member, 1)) for member in c.servers)
+    c.filter(f"from-port={ports} large", f"to-port={ports} large")
 
 
 def stop_writes(c: Cluster) -> None:
@@ -50,10 +50,12 @@ def large_packets_are_lost(c: Cluster) -> None:
 @fault
 def large_packets_miss_one_member(c: Cluster) -> None:
     """Its reads get their index, and then wait for an entry that never arrives."""
-    connections = (f"meta skgid {c.port(3)} tcp dport {c.port(1, 1)}", f"tcp dport {c.port(3, 1)}")
-    c.filter("".join(f"{connection} ct mark set {c.port(3)};" for connection in connections))
+    c.filter(tracked=3)
     c.start()
-    c.filter(f"ct mark {c.port(3)} meta length > 1400 drop;")
+    sides = ("from-port", "to-port")
+    to_leader = [f"opened-by={c.port(3)} {side}={c.port(1, 1)} large" for side in sides]
+    from_others = [f"{side}={c.port(3, 1)} large" for side in sides]
+    c.filter(*to_leader, *from_others, tracked=3)
     c.ctl("put", "large", "v" * 5000)
     health = partial(c.attempt, "curl", "-s", "--max-time", "60", f"{c.servers[3].client}/health")
     eventually("/health answers with a failure", lambda: '"health":"false"' in output(health()))
@@ -115,7 +117,7 @@ def etcd_has_different_keys_at_one_revision(c: Cluster) -> None:
 @fault
 def large_packets_are_lost_at_a_client_port(c: Cluster) -> None:
     c.start()
-    c.filter(f"tcp dport {c.port(3)} meta length > 1400 drop;")
+    c.filter(f"to-port={c.port(3)} large")
     c.without_console = {1, 2, 3}
     c.expect_symptom("Linearizable reads fail at m3")
     c.unblock()

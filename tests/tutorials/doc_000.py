@@ -34,7 +34,8 @@ LimitNOFILE=65536
 [Install]
 WantedBy=multi-user.target
 """
-# Like the tutorial's firewall, blocks all incoming traffic that is not explicitly allowed.
+# Like the tutorial's firewall, blocks all incoming traffic that is not explicitly allowed. This is part of the tutorial's machine and
+# no fault, so it does not use tests/faults/firewall.
 FIREWALL = """\
 table inet filter {
   chain input {

@@ -4,6 +4,7 @@ use crate::BoxError;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use testkit::faults::firewall;
 
 const DEVICE_BYTES: u64 = 2 << 30;
 const SECTOR_BYTES: u64 = 512;
@@ -31,24 +32,14 @@ pub fn check_own_network() -> Result<(), BoxError> {
 pub fn count_traffic(ports: &[u16]) -> Result<(), BoxError> {
     check_own_network()?;
     let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join(",");
-    let rules = ["sport", "dport"].map(|side| format!("tcp {side} {{ {ports} }} counter name peers;")).concat();
-    let script = format!(
-        "table ip traffic; delete table ip traffic; \
-         table ip traffic {{ counter peers {{}}; chain sent {{ type filter hook output priority 0; {rules} }}; }}"
-    );
-    output(Command::new("nft").arg(script)).map(drop)
+    let rules = ["from-port", "to-port"].map(|side| format!("{side}={ports}"));
+    firewall(&["--only-count", "set", "traffic"], &rules)?;
+    Ok(())
 }
 
 /// The bytes since [`count_traffic`].
 pub fn traffic_bytes() -> Result<u64, BoxError> {
-    counter("traffic peers", "bytes")
-}
-
-/// The `packets` or `bytes` of a counter of the packet filter, which is given as `TABLE NAME`.
-pub fn counter(counter: &str, unit: &str) -> Result<u64, BoxError> {
-    let listing = output(Command::new("nft").arg(format!("list counter ip {counter}")))?;
-    let count = listing.split_whitespace().skip_while(|word| *word != unit).nth(1);
-    Ok(count.ok_or_else(|| format!("nft has listed no {unit}"))?.parse()?)
+    Ok(firewall(&["bytes", "traffic"], &[])?.parse()?)
 }
 
 /// A new ext4 file system on a loop device. It is unmounted when dropped.

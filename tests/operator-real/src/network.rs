@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use operator::{Loss, MACHINES_MAX, Machine, Network};
+use testkit::faults::firewall;
 
 use crate::BoxError;
 use crate::tools::succeed;
@@ -145,21 +146,18 @@ impl Loopback {
 
     /// Replaces all earlier losses.
     ///
-    /// All connections have local addresses at both ends. So each is marked with the machine that opens it, and its
-    /// packets are dropped by that mark and its destination.
+    /// All connections have local addresses at both ends. So a rule selects them by the group of the server that opens
+    /// them, and by their destination.
     pub fn drop_packets(&self, directions: &[Direction]) -> Result<(), BoxError> {
-        let mut rules = String::new();
-        for from in 1..=MACHINES_MAX {
-            writeln!(rules, "ct state new meta skgid {} ct mark set {from}", group(from))?;
-        }
+        let mut rules = Vec::new();
         for &Direction { from, to, only_large } in directions {
-            let condition = if only_large { "meta length > 1400" } else { "" };
-            writeln!(rules, "ct mark {from} ct original ip daddr {} {condition} drop", ipv4(to))?;
-            writeln!(rules, "ct mark {from} ct original ip6 daddr {} {condition} drop", ipv6(to))?;
+            let size = if only_large { "large" } else { "" };
+            for address in [IpAddr::V4(ipv4(to)), IpAddr::V6(ipv6(to))] {
+                rules.push(format!("opened-by={} opened-to={address} {size}", group(from)));
+            }
         }
-        let file = self.folder.join("rules.nft");
-        let chain = format!("chain output {{\ntype filter hook output priority 0;\n{rules}}}");
-        fs::write(&file, format!("flush ruleset\ntable inet partition {{\n{chain}\n}}\n"))?;
-        succeed(Command::new("nft").arg("-f").arg(file))
+        let groups = Vec::from_iter((1..=MACHINES_MAX).map(|machine| group(machine).to_string())).join(",");
+        firewall(&["--track", &groups, "set", "partition"], &rules)?;
+        Ok(())
     }
 }

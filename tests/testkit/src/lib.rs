@@ -4,6 +4,7 @@ mod awkward;
 pub mod datadriven;
 pub mod events;
 mod eventually;
+pub mod faults;
 pub mod gateway;
 mod golden;
 pub mod http;

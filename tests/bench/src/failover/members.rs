@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use testkit::TempDir;
+use testkit::faults::firewall;
 use testkit::server::{Server, Signal};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,7 +19,6 @@ pub const COUNT: usize = 3;
 
 /// Member N runs in the group with this ID plus N, by which the packet filter knows who has opened a connection.
 const FIRST_GROUP: u32 = 62_000;
-const DROP: &str = "counter name dropped drop;";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a step of the set-up may take on a busy machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,6 +30,10 @@ pub fn client_url(member: usize) -> String {
 
 pub fn peer_port(member: usize) -> u16 {
     22_800 + member as u16
+}
+
+fn group(member: usize) -> u32 {
+    FIRST_GROUP + member as u32
 }
 
 /// How a member is started.
@@ -71,17 +75,17 @@ pub enum Loss {
 }
 
 impl Loss {
-    fn rules(self) -> String {
+    /// The rules for `tests/faults/firewall`.
+    fn rules(self) -> Vec<String> {
         let rule = |opener: usize, side: &str, listener: usize| {
-            format!("ct mark {} tcp {side} {} jump lose;", opener + 1, peer_port(listener))
+            format!("opened-by={} {side}={}", group(opener), peer_port(listener))
         };
         match self {
-            Loss::Packets { from, to } => rule(from, "dport", to) + &rule(to, "sport", from),
-            Loss::Connections { from, to } => rule(from, "dport", to),
+            Loss::Packets { from, to } => vec![rule(from, "to-port", to), rule(to, "from-port", from)],
+            Loss::Connections { from, to } => vec![rule(from, "to-port", to)],
             Loss::Random { percent } => {
-                let ports = format!("{}-{}", peer_port(0), peer_port(COUNT - 1));
-                let rule = |side| format!("tcp {side} {ports} numgen random mod 100 < {percent} jump lose;");
-                rule("dport") + &rule("sport")
+                let ports = Vec::from_iter((0..COUNT).map(|member| peer_port(member).to_string())).join(",");
+                Vec::from(["to-port", "from-port"].map(|side| format!("{side}={ports} percent={percent}")))
             }
         }
     }
@@ -123,7 +127,7 @@ impl Members {
         usual.extend(peer_flags(member, std::array::from_fn(peer_port)));
         usual.retain(|usual| flags.iter().all(|flag| flag.split('=').next() != usual.split('=').next()));
         let mut command = Command::new(&words[0]);
-        command.gid(FIRST_GROUP + member as u32).args(&words[1..]).args(usual).args(flags);
+        command.gid(group(member)).args(&words[1..]).args(usual).args(flags);
         Server::spawn(&mut command, &data.with_extension("log"))
     }
 
@@ -209,42 +213,30 @@ impl Members {
 
 /// Replaces the rules of the packet filter.
 pub async fn drop_packets(losses: &[Loss]) -> Result<(), BoxError> {
-    set_filter(losses, &format!("chain lose {{ {DROP} }};")).await
+    set_filter(losses, Vec::new()).await
 }
 
 /// Like [`drop_packets`], but only in the first half of each period, and only for the duration.
-///
-/// The kernel keeps the time, because starting `nft` can take longer than half a period on a busy machine. Each half has a set whose
-/// only element expires at the end of that half. The first set that still has its element decides.
 pub async fn drop_packets_periodically(losses: &[Loss], period: Duration, duration: Duration) -> Result<(), BoxError> {
-    let (mut sets, mut rules) = (String::new(), String::new());
-    for half in 0..2 * duration.as_millis().div_ceil(period.as_millis()) {
-        let end_ms = (half + 1) * period.as_millis() / 2;
-        let action = if half % 2 == 0 { DROP } else { "accept;" };
-        sets +=
-            &format!("set half{half} {{ type inet_proto; flags timeout; elements = {{ tcp timeout {end_ms}ms }}; }};");
-        rules += &format!("ip protocol @half{half} {action}");
-    }
-    set_filter(losses, &format!("{sets} chain lose {{ {rules} }};")).await
+    let options = vec!["--flap".to_owned(), period.as_millis().to_string(), duration.as_millis().to_string()];
+    set_filter(losses, options).await
 }
 
-/// The definitions include the chain `lose`, which gets the packets that the losses select.
-async fn set_filter(losses: &[Loss], definitions: &str) -> Result<(), BoxError> {
-    let mark =
-        |member: usize| format!("ct state new meta skgid {} ct mark set {};", FIRST_GROUP + member as u32, member + 1);
-    let marks = String::from_iter((0..COUNT).map(mark));
-    let drops = String::from_iter(losses.iter().map(|loss| loss.rules()));
-    let script = format!(
-        "add table ip bench; delete table ip bench; table ip bench {{ counter dropped {{}}; {definitions} \
-         chain marks {{ type filter hook output priority 0; {marks} }}; \
-         chain drops {{ type filter hook input priority 0; {drops} }}; }}"
-    );
-    tokio::task::spawn_blocking(|| crate::system::output(Command::new("nft").arg(script))).await?.map(drop)
+async fn set_filter(losses: &[Loss], options: Vec<String>) -> Result<(), BoxError> {
+    let rules = Vec::from_iter(losses.iter().flat_map(|loss| loss.rules()));
+    let groups = Vec::from_iter((0..COUNT).map(|member| group(member).to_string())).join(",");
+    let set = move || {
+        let mut words = Vec::from_iter(options.iter().map(String::as_str));
+        words.extend(["--track", groups.as_str(), "--on-arrival", "set", "losses"]);
+        firewall(&words, &rules)
+    };
+    tokio::task::spawn_blocking(set).await??;
+    Ok(())
 }
 
 /// The number of packets that the filter has dropped since its rules were last replaced.
 pub fn dropped_packets() -> Result<u64, BoxError> {
-    crate::system::counter("bench dropped", "packets")
+    Ok(firewall(&["packets", "losses"], &[])?.parse()?)
 }
 
 /// Makes one call on a new connection. `method` lacks the package.

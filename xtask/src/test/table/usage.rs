@@ -152,6 +152,7 @@ pub fn kubernetes() -> Vec<Suite> {
         suite("chart-render", "the Helm chart refuses wrong values; its commands and the Compose file's form clusters")
             .outer(&[
                 "tests/chart",
+                "tests/faults/firewall",
                 "docs/helm.md",
                 "contrib/monitoring",
                 "packaging/chart",

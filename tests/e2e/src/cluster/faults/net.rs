@@ -1,12 +1,12 @@
 //! A simulated network: each member has its own network namespace, connected by a veth pair to a bridge, on which the
-//! tests run. Packets between two members are dropped by nftables in the receiver's namespace, so the tests can always
+//! tests run. Packets between two members are dropped by a firewall in the receiver's namespace, so the tests can always
 //! reach each member. Needs root. All names contain the process id, so that the next run can remove what a killed one
 //! left.
 
 use crate::BoxError;
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::process::{Command, Stdio};
+use testkit::faults::firewall;
 
 /// Namespaces are named `quorate-PID-NUMBER`, bridges `qb-PID`, and the bridge's ends of the veth pairs
 /// `qv-PID-NUMBER`.
@@ -109,17 +109,11 @@ impl Network {
     /// Makes the changes effective.
     pub fn apply(&self) -> Result<(), BoxError> {
         for (member, lost) in self.lost.iter().enumerate() {
-            let mut rules = String::from("table ip quorate\ndelete table ip quorate\ntable ip quorate {\nchain in {\n");
-            rules.push_str("type filter hook input priority 0; policy accept;\n");
-            for (from, loss) in lost {
-                let random = match loss {
-                    Loss::All => String::new(),
-                    Loss::Some(percent) => format!("numgen random mod 100 < {percent} "),
-                };
-                rules.push_str(&format!("ip saddr {} {random}drop\n", self.address(*from)));
-            }
-            rules.push_str("}\n}\n");
-            nft(&self.namespace(member), &rules)?;
+            let rules = Vec::from_iter(lost.iter().map(|(from, loss)| match loss {
+                Loss::All => format!("from={}", self.address(*from)),
+                Loss::Some(percent) => format!("from={} percent={percent}", self.address(*from)),
+            }));
+            firewall(&["--namespace", &self.namespace(member), "--on-arrival", "set", "losses"], &rules)?;
         }
         Ok(())
     }
@@ -164,20 +158,4 @@ fn ip(words: &[&str]) -> Result<(), BoxError> {
         return Ok(());
     }
     Err(format!("ip {}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr).trim()).into())
-}
-
-fn nft(namespace: &str, rules: &str) -> Result<(), BoxError> {
-    let mut child = Command::new("nsenter")
-        .args([&format!("--net=/run/netns/{namespace}"), "nft", "-f", "-"])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    if let Some(mut input) = child.stdin.take() {
-        input.write_all(rules.as_bytes())?;
-    }
-    let output = child.wait_with_output()?;
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(format!("nft: {}", String::from_utf8_lossy(&output.stderr).trim()).into())
 }
