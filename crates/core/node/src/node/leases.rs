@@ -5,7 +5,7 @@
 //! lost its quorum notices that within two election timeouts. A new leader, elected at the earliest one election
 //! timeout after the quorum was lost, restarts all leases and extends them by one election timeout. So a lease lives
 //! at least as long as the old leader has promised. (A leader that was elected earlier extends them by two: see
-//! `leader_failover`.) `lease_handover` has the rules for a transfer.
+//! `early_elections`.) `lease_handover` has the rules for a transfer.
 
 use std::time::Duration;
 

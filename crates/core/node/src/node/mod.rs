@@ -2,18 +2,18 @@
 //!
 //! This module dispatches events. `proposals` writes requests and conf changes to the log; `ready` turns the output of
 //! raft into actions; `timers` handles everything periodic; `leader_tasks` contains the tasks of a leader (versions,
-//! compaction) and the publication of the member's name; `leases` handles lease requests; `leader_failover` reacts to
+//! compaction) and the publication of the member's name; `leases` handles lease requests; `early_elections` reacts to
 //! the end of the leader's process.
 
 mod autopilot_steps;
 mod backlog;
-mod compared;
-mod damage;
-mod leader_failover;
+mod early_elections;
+mod health;
 mod leader_tasks;
+mod learner_limit;
 mod lease_handover;
 mod leases;
-mod links;
+mod link_checks;
 mod pace;
 mod proposals;
 mod raft_core;
@@ -108,7 +108,7 @@ pub struct Node {
     unconfirmed_calls: Vec<leases::LeaseCall>,
     compactor: Compactor,
     peers: PeerConnections,
-    links: links::Links,
+    links: link_checks::Links,
     transfers: Vec<Transfer>,
     slow_disk: slow_disk::SlowDisk,
     autopilot: autopilot::Autopilot,
@@ -116,7 +116,7 @@ pub struct Node {
     heard_at: BTreeMap<u64, Option<Duration>>,
     /// What the comparisons of the members' lists say about this member's.
     standing: autopilot::comparison::Standing,
-    impairment: damage::Impairment,
+    impairment: health::Impairment,
     /// For each member that has answered, whether it takes the limit of learners from the log.
     reads_learner_limit: BTreeMap<u64, bool>,
     /// The members that have connected again since the last comparison.
@@ -140,7 +140,7 @@ pub struct Node {
     /// Whether an entry of the current term is committed.
     committed_in_term: bool,
     /// When to campaign after the leader's process has ended.
-    turn: Option<leader_failover::CampaignTurn>,
+    turn: Option<early_elections::CampaignTurn>,
     /// Whether this member has campaigned before the election timeout since there was last a leader.
     campaigned_early: bool,
     /// Whether this member is the only voter and was not elected since its start, so that it can campaign immediately.
@@ -248,13 +248,13 @@ impl Node {
             unconfirmed_calls: Vec::new(),
             compactor: Compactor::new(config.auto_compaction, now.monotonic, applied.revision),
             peers: PeerConnections::default(),
-            links: links::Links::default(),
+            links: link_checks::Links::default(),
             transfers: Vec::new(),
             slow_disk: slow_disk::SlowDisk::default(),
             autopilot: autopilot::Autopilot::default(),
             heard_at: BTreeMap::new(),
             standing: autopilot::comparison::Standing::default(),
-            impairment: damage::Impairment::default(),
+            impairment: health::Impairment::default(),
             reads_learner_limit: BTreeMap::new(),
             reconnected: BTreeSet::new(),
             own_flag_member_answers: false,

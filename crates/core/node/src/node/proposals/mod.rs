@@ -6,7 +6,7 @@
 
 mod conf_changes;
 mod membership;
-mod propose;
+mod proposer;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::event::{Proposal, Ticket};
 
 pub(in crate::node) use conf_changes::{PendingConfChange, has_conf_change};
 pub(in crate::node) use membership::PeerConnections;
-pub(in crate::node) use propose::UnappliedEntries;
+pub(in crate::node) use proposer::UnappliedEntries;
 
 /// A proposal that was sent.
 #[derive(Clone, Copy, Debug)]
