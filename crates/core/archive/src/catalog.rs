@@ -1,4 +1,4 @@
-//! Opens an archive for reading, and tells what it can be restored to.
+//! Opens an archive for reading, and lists the states that can be restored from it.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::key::Key;
 use crate::objects::{Objects, intact};
 use crate::store::Store;
 
-/// An archive as it was when it was opened. A writer may go on meanwhile.
+/// An archive as it was when it was opened. A writer may add to it in the meantime.
 pub struct Archive {
     pub(crate) objects: Objects,
     cluster_id: u64,
@@ -27,14 +27,14 @@ pub struct Span {
     pub end: Position,
     pub pieces: u64,
     pub piece_bytes: u64,
-    /// Whether the archive has later states, but not all of those right after `end`.
+    /// Whether the archive has later states, but lacks some directly after `end`.
     pub ends_in_gap: bool,
 }
 
 impl Archive {
     pub fn open(store: Arc<dyn Store>, key: Option<Key>) -> Result<Archive> {
         let objects = Objects { store, key };
-        // A restore does not need the descriptor, so its loss is not the end of the archive.
+        // A restore does not need the descriptor, so the archive stays usable without it.
         let descriptor = intact(objects.descriptor())?.flatten();
         let (mut snapshots, mut damaged_snapshots) = (Vec::new(), Vec::new());
         for number in objects.snapshots()? {
@@ -79,7 +79,7 @@ impl Archive {
         Ok(last.map_or(newest.position.revision, |piece| piece.end.revision))
     }
 
-    /// Whether a writer has noted another member than itself.
+    /// Whether a writer has ever seen the cluster with more than one member.
     pub fn had_other_members(&self) -> Result<bool> {
         let newest = self.snapshots[self.snapshots.len() - 1].number;
         let last = self.last_intact(&[&[(newest, 0)], self.pieces_between(newest, u64::MAX)].concat())?;
@@ -130,7 +130,7 @@ impl Archive {
         Ok(read.next().transpose()?.map(|piece| piece.header))
     }
 
-    /// How many of the pieces, from the first on, belong to this chain.
+    /// The number of leading pieces that belong to this chain.
     fn chain_length(&self, pieces: &[(u64, u64)], chain: u64) -> Result<usize> {
         let (mut low, mut high) = (0, pieces.len());
         while low < high {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::time::Time;
 
-/// The revision that a piece names may be lower than its actual one, though not by this much. A restore raises it by
+/// A piece may record a lower revision than its actual one, but by less than this. A restore raises the revision by
 /// more.
 pub const REVISION_LAG_MAX: i64 = 100_000_000;
 
@@ -63,7 +63,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// By the writer's clock. Never goes back along the archive.
+    /// The time by the writer's clock. It never decreases within an archive.
     pub fn time(&self) -> Time {
         Time(self.time_us)
     }
@@ -86,13 +86,13 @@ impl Fingerprint {
     }
 }
 
-/// The header of a piece of the log. The newest one is all that a writer needs to go on.
+/// The header of a piece of the log. A writer needs only the newest header to continue the archive.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct PieceHeader {
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The number of the piece since which there is no gap. That piece is empty and has a full snapshot, unless its
-    /// upload was interrupted.
+    /// The number of the first piece of the chain, which is a run of pieces without a gap. That piece is empty and has
+    /// a full snapshot, unless the snapshot's upload was interrupted.
     #[prost(uint64, tag = "2")]
     pub chain: u64,
     /// The piece covers the entries after this index, up to `end`.
@@ -100,7 +100,7 @@ pub(crate) struct PieceHeader {
     pub after_index: u64,
     #[prost(message, required, tag = "4")]
     pub end: Position,
-    /// Of the last entry with data up to `end`, if a writer has seen one.
+    /// Identifies the last entry with data up to `end`, if a writer has seen one.
     #[prost(message, optional, tag = "5")]
     pub fingerprint: Option<Fingerprint>,
     #[prost(fixed64, tag = "6")]
@@ -127,7 +127,7 @@ pub(crate) struct Change {
     /// The revision after the entry; 0 if the writer did not know it.
     #[prost(int64, tag = "3")]
     pub revision: i64,
-    /// When it had been applied, at the latest.
+    /// The latest time at which the entry can have been applied.
     #[prost(uint64, tag = "4")]
     pub time_us: u64,
     #[prost(bytes = "bytes", tag = "5")]
@@ -160,7 +160,7 @@ pub struct Manifest {
     pub(crate) lease_checkpoint_persist: bool,
     #[prost(fixed64, tag = "10")]
     pub(crate) cluster_id: u64,
-    /// The member whose database this is. Releases up to 0.3.0 don't say.
+    /// The member that took the snapshot. Releases up to 0.3.0 don't record it.
     #[prost(fixed64, tag = "11")]
     pub(crate) author_id: u64,
 }

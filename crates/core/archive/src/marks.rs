@@ -1,5 +1,5 @@
-//! When a member applied its entries, and at which revision. The log has neither, so the applier notes them for the
-//! writer.
+//! Records when a member applied its entries, and at which revision. The log contains neither, so the applier records
+//! them as *marks* for the writer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::writer::Now;
 
-/// Above this number, marks are thinned out: entries then get the time of a later one.
+/// If there are more marks than this, some are dropped. Their entries then get the time of a later mark.
 const MARKS_MAX: usize = 1 << 16;
 
 /// The state after a batch of entries.
@@ -75,8 +75,8 @@ impl Marks {
     }
 }
 
-/// Keeps about `count` items, evenly spaced in time: the last one of each interval, and the very first, whose age is
-/// the archive's lag. Their times must be in order.
+/// Reduces the items to about `count`, evenly spaced in time. It keeps the last item of each interval, and the very
+/// first item, because its age is the archive's lag. The items must be sorted by time.
 pub(crate) fn thin_out<T: Copy>(items: &mut VecDeque<T>, count: usize, time: impl Fn(&T) -> Duration) {
     let (first, last) = (time(&items[0]), time(&items[items.len() - 1]));
     let interval = (last - first).as_nanos() / count as u128 + 1;

@@ -165,7 +165,7 @@ fn checksum(name: &str, content: &[u8]) -> [u8; CHECKSUM_BYTES] {
     crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), content).to_le_bytes()
 }
 
-/// `None` in place of an error about a missing or damaged object.
+/// Turns an error about a missing or damaged object into `None`.
 pub(crate) fn intact<T>(read: Result<T>) -> Result<Option<T>> {
     match read {
         Err(error) if error.is_damage() => Ok(None),

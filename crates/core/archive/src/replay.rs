@@ -46,7 +46,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// Hears of a change of a key, and can end the replay early.
+/// A callback for each change of a key. It can end the replay early.
 type OnEvent<'a> = &'a mut dyn FnMut(&Event, Time) -> ControlFlow<()>;
 
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +113,7 @@ impl Archive {
         })
     }
 
-    /// Rebuilds a state from the newest intact snapshot before it.
+    /// Rebuilds the state at `target`, starting from the newest intact snapshot before it.
     pub fn replay(
         &self,
         target: Target,
@@ -210,7 +210,7 @@ impl<'a> Replay<'a> {
         Ok(ids.into_iter().flatten().collect::<mvcc::Result<Vec<_>>>()?.len() > 1)
     }
 
-    /// Lets [`Replay::advance`] go on into the pieces that the same archive had when it was opened again.
+    /// Lets [`Replay::advance`] continue with the newer pieces of `newer`, which is the same archive opened again.
     pub fn follow(&mut self, newer: &'a Archive) {
         self.archive = newer;
     }

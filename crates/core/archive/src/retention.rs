@@ -12,7 +12,7 @@ use crate::objects::{self, Objects};
 use crate::store::StoreError;
 use crate::time::Time;
 
-/// A distance between two snapshots that exceeds their interval by more may be a jump of a clock.
+/// If the time between two snapshots exceeds their interval by more than this, a clock may have jumped.
 const DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// How often full snapshots are taken, and how far back an archive can be restored.
@@ -23,11 +23,12 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// How many of the snapshots with these times, oldest first, are not needed.
+    /// How many of the oldest snapshots have expired. `times` has the times of all snapshots, oldest first.
     ///
-    /// A snapshot is needed until its successor is older than the retention time, both by the clock `now` and by the
-    /// distances between the snapshots. Of the distances that look like a jump, the newest does not count and the
-    /// others count as one interval. A clock that is far ahead therefore expires nothing early.
+    /// A snapshot is needed until its successor is older than the retention time. The age is measured twice: by the
+    /// clock `now`, and by adding up the times between the snapshots. In that sum, the newest gap that looks like a
+    /// clock jump counts as zero, and other such gaps count as one interval. So a clock that is far ahead does not make
+    /// snapshots expire early.
     fn expired(&self, times: &[Time], now: Time) -> usize {
         let (mut age, mut has_jumped) = (Duration::ZERO, false);
         for (at, pair) in times.windows(2).enumerate().rev() {
@@ -60,7 +61,8 @@ pub(crate) fn plan(objects: &Objects, policy: Policy, now: Time) -> Result<Vec<S
         abandoned.remove(number);
     }
     for number in abandoned.clone() {
-        // A deposed writer may still be at work on it. An empty manifest keeps it from completing the snapshot.
+        // A former writer may still be uploading this snapshot. An empty manifest prevents it from completing the
+        // snapshot.
         let name = format::manifest_name(number);
         match objects.create(&name, &Bytes::new()) {
             Ok(true) => {}
@@ -69,7 +71,7 @@ pub(crate) fn plan(objects: &Objects, policy: Policy, now: Time) -> Result<Vec<S
         }
     }
     let is_expired = |number: u64| number < oldest.number;
-    // An empty manifest stays until a snapshot expires, which leaves its writer time to end.
+    // An empty manifest stays until a snapshot expires, which gives its writer time to stop.
     let manifests = manifests.into_iter().filter(|(number, _)| expired > 0 && is_expired(*number));
     let parts =
         parts.into_iter().filter(|(number, _)| abandoned.contains(number) || (expired > 0 && is_expired(*number)));

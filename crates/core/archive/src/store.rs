@@ -1,4 +1,4 @@
-//! What an archive needs of the place that keeps it.
+//! The interface of the storage that holds an archive.
 
 use bytes::Bytes;
 

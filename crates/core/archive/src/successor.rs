@@ -1,4 +1,5 @@
-//! The object that tells where the archive of a restored cluster goes on. Members neither read nor write it.
+//! The object that points to the location where a restored cluster continues its archive. Members neither read nor
+//! write it.
 
 use crate::catalog::Archive;
 use crate::error::Result;
@@ -15,7 +16,8 @@ pub fn successor(store: &dyn Store) -> Result<Option<String>> {
     }
 }
 
-/// An earlier successor stays. The location is stored as plain text, so it must have no secret.
+/// Records the location of the next archive, unless one is recorded already. The location is stored as plain text, so
+/// it must not contain a secret.
 pub fn name_successor(store: &dyn Store, location: &str) -> Result<()> {
     match store.create(NAME, format!("{location}\n").into()) {
         Ok(()) | Err(StoreError::Exists(_)) => Ok(()),
@@ -23,7 +25,7 @@ pub fn name_successor(store: &dyn Store, location: &str) -> Result<()> {
     }
 }
 
-/// For a cluster that has come back to this archive.
+/// Removes the record of the successor, because the cluster uses this archive again.
 pub fn forget_successor(store: &dyn Store, location: &str) -> Result<()> {
     if successor(store)?.as_deref() == Some(location) { Ok(store.delete(NAME)?) } else { Ok(()) }
 }

@@ -1,5 +1,5 @@
-//! Keeps the times of unarchived entries across restarts (`docs/formats/archive.md`). Without them, a member that is
-//! restarted while the store is away would give its start time to all changes since the outage began.
+//! Keeps the times of unarchived entries across restarts (`docs/formats/archive.md`). Otherwise, if a member restarted
+//! while the store was unreachable, all changes since the start of the outage would get the time of the restart.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,9 +18,9 @@ pub const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 
 const MAGIC: &[u8; 8] = b"QTIMES01";
 const RECORD_BYTES: usize = 36;
-/// Above this number, records are thinned out: entries then get the time of a later one.
+/// If there are more records than this, some are dropped. Their entries then get the time of a later record.
 const RECORDS_MAX: usize = 1 << 15;
-/// The file is written anew when it has this many records that are no longer needed.
+/// The file is rewritten once it has this many records that are no longer needed.
 const STALE_RECORDS_MAX: usize = 1024;
 
 /// The entries up to `index`, which has this term, were applied by this time and led to this revision.
@@ -53,8 +53,8 @@ impl Record {
 pub struct EarlierTimes(Arc<[Record]>);
 
 impl EarlierTimes {
-    /// The first record that covers this entry. An entry of a later term than the record belongs to a cluster that
-    /// was forced anew, and is not the one that was applied then.
+    /// The first record that covers this entry. If the entry has a later term than the record, it was written after
+    /// `--force-new-cluster`, so the record describes a different entry.
     pub(crate) fn of(&self, index: u64, term: u64) -> Option<Record> {
         self.0.get(self.0.partition_point(|record| record.index < index)).copied().filter(|record| term <= record.term)
     }
@@ -67,7 +67,7 @@ pub struct TimesFile {
     marks: Marks,
     /// Ascending by index and by time.
     records: VecDeque<Record>,
-    /// The file and the number of its records; `None` if it has to be written anew.
+    /// The file and the number of its records; `None` if it has to be rewritten.
     open: Option<(Arc<dyn File>, usize)>,
 }
 

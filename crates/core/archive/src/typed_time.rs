@@ -1,4 +1,4 @@
-//! Reads a time as `date`, systemd, logs and people write it. A text that could mean two moments is refused.
+//! Parses times in the formats that `date`, systemd, logs and people use. Ambiguous input is refused.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ impl TypedTime {
     }
 }
 
-/// Seconds with 9 or 10 digits, so that neither a revision nor milliseconds are taken for them.
+/// Parses Unix seconds. They must have 9 or 10 digits, so that a revision or milliseconds are not mistaken for them.
 fn unix_micros(text: &str) -> Option<u64> {
     let text = text.strip_prefix('@').unwrap_or(text);
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
@@ -76,7 +76,7 @@ fn before_now(text: &str) -> Option<Duration> {
     humantime::parse_duration(&amount.replace(' ', "")).ok()
 }
 
-/// What a text says. Each part may stand anywhere, but only once.
+/// The parts of a typed time. They may appear in any order, but each only once.
 #[derive(Default)]
 struct Fields {
     weekday: Option<i8>,
@@ -151,7 +151,7 @@ impl Fields {
         if clock.is_empty() { Some(()) } else { self.add_clock(clock) }
     }
 
-    /// With what is attached to it, such as `Z`, `+01:00` or `pm`.
+    /// Parses a time of day with its suffix, such as `Z`, `+01:00` or `pm`.
     fn add_clock(&mut self, word: &str) -> Option<()> {
         let end = word.find(|next: char| !next.is_ascii_digit() && !":.,".contains(next)).unwrap_or(word.len());
         let (clock, rest) = word.split_at(end);
@@ -211,7 +211,7 @@ fn offset(word: &str) -> Option<Offset> {
     Offset::from_seconds(if word.starts_with('-') { -seconds } else { seconds }).ok()
 }
 
-/// Abbreviations such as CST mean several zones, so only those of the machine's own are known.
+/// Abbreviations such as CST are ambiguous, so only those of the machine's own zone are accepted.
 fn in_zone(local: DateTime, zone: &TimeZone, abbreviation: Option<&str>) -> Result<Timestamp, String> {
     let offsets = match zone.to_ambiguous_timestamp(local).offset() {
         AmbiguousOffset::Unambiguous { offset } => vec![offset],

@@ -19,7 +19,8 @@ pub struct Verified {
     pub restored: Option<(Position, Position)>,
     /// The number of keys in the last state.
     pub keys: i64,
-    /// Whether states are missing after the last one although nothing is damaged: the store was away for too long.
+    /// Whether states are missing after the last one although nothing is damaged, because the store was unreachable for
+    /// too long.
     pub ends_in_gap: bool,
     pub problem: Option<Error>,
 }

@@ -31,7 +31,7 @@ impl Default for Chain {
 pub struct Resumed {
     /// `None` if the text has no line of a chain.
     pub chain: Option<Chain>,
-    /// The text ends within a line, so a line break must be written first.
+    /// Whether the log ends in the middle of a line, so that a line break must be written first.
     pub needs_line_break: bool,
     /// The hash of that line, if it is incomplete.
     pub torn: Option<String>,
@@ -46,7 +46,7 @@ impl Chain {
         String::from_utf8_lossy(&self.hash).into_owned()
     }
 
-    /// Appends the next line, with these members and a line break.
+    /// Appends the next line, which has these JSON members, and a line break.
     pub fn append(&mut self, members: &str, out: &mut Vec<u8>) {
         self.seq = self.seq.saturating_add(1);
         let (begin, seq) = (out.len(), self.seq.to_string());
@@ -99,7 +99,7 @@ impl Line<'_> {
     }
 }
 
-/// The line without what syslog has put before it; `None` if it has no beginning.
+/// The line without the header that syslog has added; `None` if the start of the line is missing.
 pub(crate) fn from_its_beginning(text: &[u8]) -> Option<&[u8]> {
     text.windows(SEQ.len()).position(|window| window == SEQ).map(|begin| &text[begin..])
 }

@@ -1,4 +1,4 @@
-//! What a line says. Lines are rendered as the members of a JSON object without its braces, because the
+//! The content of a log line. Lines are rendered as the members of a JSON object without its braces, because the
 //! [`Chain`](crate::Chain) adds members before and after them.
 
 use crate::policy::Level;
@@ -60,8 +60,8 @@ impl Kind {
         }
     }
 
-    /// Whether [`OnFailure::StopWrites`](crate::OnFailure) stops such calls. Maintenance continues, because it may be
-    /// what frees the disk, and so do renewals, because an expired lease deletes keys.
+    /// Whether [`OnFailure::StopWrites`](crate::OnFailure) stops such calls. It does not stop maintenance, which may be
+    /// needed to free the disk, or lease renewals, because an expired lease deletes keys.
     pub fn is_change(self) -> bool {
         matches!(self, Kind::Write | Kind::Lease | Kind::Lock | Kind::Auth | Kind::Member)
     }
@@ -293,7 +293,8 @@ impl Members {
     }
 }
 
-/// Escapes what a terminal would not show, so that users' text can't steer it, end a line or reorder one.
+/// Escapes characters that a terminal would not display, so that text from users can't control the terminal, end a line
+/// or reorder it.
 fn push_visibly(out: &mut String, c: char) {
     if gotext::is_printable(c) {
         return out.push(c);

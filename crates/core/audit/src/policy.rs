@@ -61,7 +61,7 @@ pub struct Decision {
     pub rules: Vec<usize>,
 }
 
-/// A list is empty if the file lacks it, and then matches everything.
+/// A rule of the policy. A list that the file omits is empty here, and matches everything.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rule {
@@ -76,7 +76,7 @@ struct Rule {
     outcomes: Vec<Outcome>,
 }
 
-/// Kubernetes reads an empty list as "all", and most people as "none".
+/// Refuses an empty list, because Kubernetes reads it as "all", but most people read it as "none".
 fn filled<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<Vec<T>, D::Error> {
     let list = Option::<Vec<T>>::deserialize(input)?.filter(|list| !list.is_empty());
     list.ok_or_else(|| D::Error::custom("a list is empty; fill it, or remove its key or its rule"))
@@ -93,7 +93,7 @@ fn prefixes<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error
     literal(filled(input)?, |prefix| prefix.is_empty() || prefix.contains('*'), advice)
 }
 
-/// Refuses what a template has left blank or has not replaced, and patterns.
+/// Refuses patterns, and values that a template has left blank or has not replaced.
 fn literal<E: serde::de::Error>(
     list: Vec<Option<String>>,
     is_pattern: fn(&str) -> bool,
@@ -127,7 +127,7 @@ fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Vec<Rule>>, D::
 }
 
 impl Default for Policy {
-    /// Everything at [`Level::Metadata`], except renewals and questions for the status that succeed.
+    /// Logs everything at [`Level::Metadata`], except successful lease renewals and status requests.
     fn default() -> Policy {
         let all =
             |level| Rule { level, users: Vec::new(), prefixes: Vec::new(), kinds: Vec::new(), outcomes: Vec::new() };
@@ -178,8 +178,9 @@ impl Policy {
 
     /// The level of a call. `user` is empty for a caller without a name.
     ///
-    /// For each key the first matching rule decides. A call is logged if any of its keys is, so that it can't hide
-    /// behind a key that is not. Values appear only if they may for all keys, so that none leaks beside another.
+    /// For each key, the first matching rule decides. A call is logged if any of its keys is logged, so a caller can't
+    /// hide it by adding an unlogged key. Values are logged only if the policy allows that for all keys of the call, so
+    /// that no value leaks.
     pub fn level(&self, user: &str, request: &Request, outcome: Outcome) -> Level {
         self.apply(user, request, outcome, |_| ())
     }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 pub const COMPRESSED: &str = ".gz";
-/// The member's own time in a name, with a zero for each digit.
+/// The format of the time in the name of a file that the member has rotated. Each zero stands for a digit.
 const TIME_SHAPE: &str = "0000-00-00T00-00-00.000";
 /// A longer number is a date.
 const COUNT_DIGITS_MAX: usize = 5;
@@ -42,8 +42,8 @@ fn mark_of(log: &str, name: &str) -> Option<Mark> {
     }
 }
 
-/// Those of `names` that were rotated from the file `log`, the oldest first. The time of the last change decides only
-/// between files that different programs have named.
+/// The files among `names` that were rotated from the file `log`, oldest first. The modification time only orders files
+/// that different programs have named.
 pub fn rotated<T: Ord>(log: &str, names: impl IntoIterator<Item = String>, changed: impl Fn(&str) -> T) -> Vec<String> {
     let names: BTreeSet<String> = names.into_iter().collect();
     // A file with a lock of its own is the log of another member.

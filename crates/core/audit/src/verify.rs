@@ -11,7 +11,7 @@ const FINDINGS_MAX: usize = 100;
 pub struct Finding {
     /// The index of the file, and the number of the line in it, from 1.
     pub position: Option<(usize, u64)>,
-    /// Otherwise it is only a note.
+    /// Whether this is a problem, and not only a note.
     pub is_problem: bool,
     pub text: String,
 }
@@ -41,7 +41,7 @@ struct Notice {
 
 impl Notice {
     fn of(text: &[u8]) -> Notice {
-        // Calls are nearly all lines. No text of a user can stand in this place.
+        // Nearly all lines are calls, so recognize them without parsing. Text from users can't appear at this position.
         let is_call = text.split(|byte| *byte == b',').nth(2) == Some(b"\"event\":\"call\"");
         // A line with a right hash but without JSON is no notice.
         if is_call { Notice::default() } else { serde_json::from_slice(text).unwrap_or_default() }
@@ -53,7 +53,7 @@ pub struct Verifier {
     report: Report,
     /// Lines may have a header of syslog.
     is_syslog: bool,
-    /// A header with the member's tag was seen, so lines without it are those of other programs.
+    /// Whether a header with the member's tag was seen. If so, lines without the tag come from other programs.
     has_tags: bool,
     /// A hash that must occur; `None` once it has.
     expected: Option<String>,
@@ -98,7 +98,8 @@ impl Verifier {
         }
     }
 
-    /// If a line of the member is passed over by mistake, the chain shows it as missing.
+    /// The member's message in a syslog line. If this skips a line of the member by mistake, the chain check reports
+    /// that line as missing.
     fn own_message<'a>(&mut self, line: &'a [u8]) -> Option<&'a [u8]> {
         let message = chain::from_its_beginning(line);
         let header = String::from_utf8_lossy(&line[..line.len() - message.map_or(0, <[u8]>::len)]);

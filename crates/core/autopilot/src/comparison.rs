@@ -1,7 +1,7 @@
-//! What follows if members have different member lists at the same index.
+//! Decides what to do if members have different member lists at the same log index.
 //!
-//! That must never happen, but members of etcd and of earlier releases cause it if their `--max-learners` differ. Two
-//! lists can have two majorities, and both would take writes in a partition.
+//! That must never happen, but members that run etcd or earlier releases cause it if their `--max-learners` differ. Two
+//! lists can have two different majorities, and during a partition both would accept writes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::{majority, name_of};
 #[derive(Clone, Debug)]
 pub enum Compared {
     Equal,
-    /// Its list, at an index at which this member had another one.
+    /// The other member's list, at an index where this member had a different one.
     Differs(Vec<Member>),
 }
 
@@ -28,7 +28,8 @@ pub enum Standing {
     Outvoted,
 }
 
-/// The last result for each member. A silent member keeps it, since a partition is when it matters.
+/// The last result for each member. It is kept while the member is unreachable, because it matters most during a
+/// partition.
 #[derive(Debug, Default)]
 pub struct Comparison {
     results: BTreeMap<u64, Compared>,
@@ -59,7 +60,8 @@ impl Comparison {
         let shares_own = |id: u64| id == own_id || matches!(self.results.get(&id), Some(Compared::Equal));
         let is_outvoted = self.differing().any(|(_, list)| {
             let holders = || self.differing().filter(|(_, held)| roles(held) == roles(list)).map(|(holder, _)| holder);
-            // One member alone is a majority if it has been forced into a new cluster. It must not stop the others.
+            // After `--force-new-cluster`, a single member is a majority of its own list. It must not be able to stop
+            // the others.
             holders().count() > 1 && has_majority(list, |id| holders().any(|holder| holder == id))
         });
         self.standing = if is_outvoted {
@@ -92,7 +94,7 @@ impl Comparison {
     }
 }
 
-/// Whether a majority of the list's own voters has it.
+/// Whether a majority of the voters in `list` have this same list.
 fn has_majority(list: &[Member], has_it: impl Fn(u64) -> bool) -> bool {
     let voters = || list.iter().filter(|member| !member.is_learner);
     voters().filter(|voter| has_it(voter.id)).count() >= majority(voters().count())

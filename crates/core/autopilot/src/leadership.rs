@@ -1,15 +1,17 @@
-//! Which voter should lead: no arbiter, then none with a slow disk, then the one with the highest priority.
+//! Decides which voter should lead. It avoids arbiters first and slow disks second, and then prefers the highest
+//! priority.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::{Decision, MemberView, Options, Step, seconds};
 
-/// A leader hands over if its syncs take so many times as long as those of the others.
+/// A leader hands over if its syncs are slower than those of the others by this factor.
 const SLOW_FACTOR: u32 = 5;
-/// A member is passed over from here on. The gap between the factors keeps the leadership from swinging.
+/// A member that is slower by this factor is not chosen as the next leader. The gap between the two factors keeps the
+/// leadership from moving back and forth.
 const DOUBTFUL_FACTOR: u32 = 3;
-/// Quicker syncs count as this long, since their differences are noise.
+/// Faster syncs are rounded up to this duration, because their differences are noise.
 const SYNC_MIN: Duration = Duration::from_micros(200);
 
 pub(crate) struct Leadership<'a> {
@@ -20,7 +22,7 @@ pub(crate) struct Leadership<'a> {
 }
 
 impl Leadership<'_> {
-    /// Adds to `notes` what is not due yet, or can't be done.
+    /// Returns the step that is due, if any. Explains in `notes` which steps are not due yet or are impossible.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
         let leader = self.members.iter().find(|member| member.is_leader)?;
         let is_able = |voter: &&MemberView| !voter.is_leader && voter.healthy_for.is_some() && self.reaches_all(voter);
@@ -55,7 +57,7 @@ impl Leadership<'_> {
         self.members.iter().filter(|member| !member.is_learner && member.priority > Some(0))
     }
 
-    /// Under a leader that lacks a link, the member at its other end would be cut off.
+    /// Whether the voter has all its links. If it led with a broken link, the member at the other end would be cut off.
     fn reaches_all(&self, voter: &MemberView) -> bool {
         let reaches = |id: &u64| !voter.disconnected.contains(id) && !voter.doubtful_links.contains(id);
         self.members.iter().all(|other| other.is_learner || !other.is_heard || reaches(&other.id))

@@ -1,9 +1,9 @@
-//! The rules by which a cluster keeps its size and places its leader (docs/autopilot.md). No clock, no network: `node`
-//! passes in what it has seen, and carries out at most one [`Step`] of each round.
+//! The rules by which a cluster keeps its size and chooses its leader (docs/autopilot.md). This crate uses no clock and
+//! no network: `node` passes in its observations, and executes at most one [`Step`] per round.
 //!
-//! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone,
-//! and `retry_limiter` holds back a step that repeats. `stored` has the settings, `comparison` judges differing member lists, and
-//! [`readiness`] says what a cluster can do without.
+//! [`Autopilot`] tracks how long each condition has lasted. The modules `membership` and `leadership` decide from that
+//! alone, and `retry_limiter` delays a step that repeats. `stored` has the settings, `comparison` handles differing
+//! member lists, and [`readiness`] decides which members a cluster can lose.
 
 pub mod comparison;
 mod leadership;
@@ -36,7 +36,7 @@ pub const DEFAULT_PRIORITY: u64 = 1;
 pub struct Options {
     /// Whether it promotes and removes members while it leads.
     pub is_enabled: bool,
-    /// A member must have been healthy for so long before it gets a vote or the leadership.
+    /// A member must have been healthy for this long before it is promoted or becomes the leader.
     pub stable_after: Duration,
     pub dead_after: Duration,
     pub lifts_no_space: bool,
@@ -59,7 +59,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// One such member is enough for all to take part in rounds, since any of them may lead.
+    /// If one member wants rounds, all members take part in them, because any of them may become the leader.
     pub fn wants_rounds(&self) -> bool {
         self.is_enabled || self.priority.is_some()
     }
@@ -103,15 +103,16 @@ struct MemberView {
     healthy_for: Option<Duration>,
     /// Whether it has just answered a heartbeat.
     is_heard: bool,
-    /// Zero also while only other members have a connection with it.
+    /// How long it has been silent. This stays zero while other members have a connection with it and the leader does
+    /// not.
     silent_for: Duration,
-    /// The members with which it has no connection, as far as it tells.
+    /// The members with which it reports no connection.
     disconnected: Vec<u64>,
     /// See [`MemberReport::doubtful_links`].
     doubtful_links: Vec<u64>,
-    /// `None` if it has not told in this round.
+    /// `None` if it has not reported in this round.
     priority: Option<u64>,
-    /// Whether it had the priority 0 when it last told.
+    /// Whether its last report had the priority 0.
     is_arbiter: bool,
     sync: Option<Duration>,
 }
@@ -125,7 +126,7 @@ impl MemberView {
     }
 }
 
-/// The members with which the sender of a report has no connection, as far as it tells.
+/// The members with which the sender of the report says that it has no connection.
 pub fn disconnected(report: &MemberReport, members: &[Member]) -> Vec<u64> {
     let Some(links) = &report.links else { return Vec::new() };
     members.iter().map(|member| member.id).filter(|id| *id != report.id && !links.connected.contains(id)).collect()
@@ -135,7 +136,7 @@ pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// A member's name for sentences, without power over a terminal.
+/// A member's name for use in messages, made safe to print on a terminal.
 pub fn name_of(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.escape_debug().to_string() }
 }

@@ -29,7 +29,8 @@ pub type Reports = BTreeMap<u64, Option<MemberReport>>;
 pub struct LinkReports {
     pub check: LinkCheck,
     pub of_candidates: Reports,
-    /// Asked after a candidate has reached them, so that a member that has just come back does not look cut off.
+    /// The reports of the suspects. They are requested after a candidate has reached them, so that a member that has
+    /// just restarted does not look cut off.
     pub of_suspects: Reports,
 }
 
@@ -50,7 +51,8 @@ impl LinkCheck {
 }
 
 impl LinkReports {
-    /// The voter that should lead, and the members that need this. `suspects` are those that the leader suspects now.
+    /// The voter that should become the leader, and the members that need this change. `suspects` are the members that
+    /// the leader currently suspects of being cut off.
     pub fn successor(&self, suspects: &[u64], is_able: impl Fn(u64) -> bool) -> Option<(u64, Vec<u64>)> {
         let LinkCheck { leader, candidates, .. } = &self.check;
         let living = self.check.reachable_suspects(&self.of_candidates);
@@ -72,7 +74,8 @@ impl LinkReports {
     }
 }
 
-/// Bounds the handovers of one member. The wait doubles while they follow each other closely.
+/// Limits how often one member hands over the leadership. The wait doubles as long as handovers follow each other
+/// closely.
 #[derive(Debug, Default)]
 pub struct Backoff {
     wait: Duration,

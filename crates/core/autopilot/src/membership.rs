@@ -1,7 +1,8 @@
-//! Who gets a vote, and who is removed.
+//! Decides which learner is promoted and which member is removed.
 //!
-//! A promotion adds a healthy voter, so it can't cost a majority. A voter is removed only above the size, and only if the
-//! cluster commits without it. It must be dead, unless an operator has asked for fewer voters.
+//! A promotion adds a healthy voter, so it can't break the majority. A voter is removed only if there are more voters
+//! than the configured size, and the cluster can commit without it. The voter must also be dead, unless an operator has
+//! asked for fewer voters.
 
 use std::time::Duration;
 
@@ -13,14 +14,14 @@ pub(crate) struct Membership<'a> {
     pub options: &'a Options,
     pub members: &'a [MemberView],
     pub size: Option<usize>,
-    /// Whether an operator has asked for this size while all present voters were voters.
+    /// Whether an operator has asked for this size, and no voter has been added since.
     pub may_shrink: bool,
     /// For how long there have been more voters than the size.
     pub surplus_for: Duration,
 }
 
 impl Membership<'_> {
-    /// Adds to `notes` what is not due yet, or can't be done.
+    /// Returns the step that is due, if any. Explains in `notes` which steps are not due yet or are impossible.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
         // This leader commits with all healthy voters, whatever links they lack among themselves.
         let under_leader = |member: &MemberView| MemberReadiness { disconnected: Vec::new(), ..member.readiness() };
@@ -159,7 +160,8 @@ impl Membership<'_> {
     }
 }
 
-/// The autopilot knows no sites. With a spare's vote in place of an arbiter's, one site may have the majority.
+/// The autopilot does not know about sites. If a spare replaces an arbiter, one site may end up with the majority of
+/// the votes.
 fn site_warning(voter: &MemberView) -> String {
     if !voter.is_arbiter {
         return String::new();

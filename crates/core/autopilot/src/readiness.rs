@@ -1,9 +1,10 @@
-//! What a cluster can do without. All commands, pages, metrics and steps that need to know this ask here.
+//! Decides which members a cluster can lose. Every command, page, metric and autopilot step that needs to know this
+//! uses this module.
 //!
-//! The cluster commits if a majority of its voters is ready, and each two of those are linked. One voter that reaches a
-//! majority is not enough: if its log is shorter than that of another one, neither of them can be elected.
+//! The cluster can commit if a majority of its voters is ready and every pair of them is connected. It is not enough
+//! that one voter reaches a majority: if its log is shorter than another voter's, neither of the two can be elected.
 //!
-//! Each verdict is a sentence with the reason.
+//! Each verdict is a sentence that gives the reason.
 
 use proto::etcdserverpb::Member;
 use proto::reports::MemberReadiness;
@@ -21,7 +22,7 @@ pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
     largest_group(&ready, are_linked).checked_sub(majority(voters.len()))
 }
 
-/// Whether the cluster goes on without the member, and the member comes back.
+/// Whether the cluster keeps working without the member, and the member can start again.
 pub fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
     let verdict = can_lose(members, id)?;
     let row = find(members, id)?;
@@ -31,7 +32,7 @@ pub fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> 
     }
 }
 
-/// Whether the cluster goes on without the member, which stays in its list.
+/// Whether the cluster keeps working if the member fails but stays in the member list.
 pub fn can_lose(members: &[MemberReadiness], id: u64) -> Result<String, String> {
     check(members, id, "stop", 0)
 }
@@ -40,8 +41,8 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
     check(members, id, "be removed", 1)
 }
 
-/// Whether all voters are ready, and can be restarted in turn. One or two voters never go on during a restart, so they only
-/// need to come back.
+/// Whether all voters are ready and can be restarted one at a time. A cluster of one or two voters is always
+/// unavailable during a restart, so there it is enough that each voter can start again.
 pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
     let voters = || members.iter().filter(|row| is_voter(row));
     let unready = not_ready(voters()).map(|(name, reason)| format!("{name} is not ready: {reason}"));
@@ -57,8 +58,8 @@ pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String>
     })
 }
 
-/// Whether the voters that are to stay are all ready and connected with each other. Otherwise the autopilot would take one
-/// of them for the surplus, while the others are being removed.
+/// Whether the voters that should stay are all ready and connected with each other. Otherwise the autopilot might
+/// remove one of them as surplus while the other voters are being removed.
 pub fn can_stay(members: &[MemberReadiness], stays: impl Fn(&Member) -> bool) -> Result<(), String> {
     let is_staying = |row: &&MemberReadiness| is_voter(row) && row.member.as_ref().is_some_and(&stays);
     let voters: Vec<&MemberReadiness> = members.iter().filter(is_staying).collect();
@@ -68,7 +69,8 @@ pub fn can_stay(members: &[MemberReadiness], stays: impl Fn(&Member) -> bool) ->
     }
 }
 
-/// Whether a voter that is too many, and has failed, leaves the cluster weaker than its size promises.
+/// Whether there is a failed surplus voter, so that the cluster tolerates fewer failures than a cluster of `size`
+/// voters should.
 pub fn awaits_removal(members: &[MemberReadiness], size: usize) -> bool {
     let voters = members.iter().filter(|row| is_voter(row)).count();
     voters > size && failures_tolerated(members).unwrap_or(0) < size.saturating_sub(majority(size))
@@ -105,8 +107,9 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
     Ok(verdict)
 }
 
-/// A member that works over old connections can't make new ones after a restart. One that has failed already loses nothing
-/// by that, and the restart may be its remedy.
+/// Why the member would not work again after a restart, if a reason is known. For example, a member may work only over
+/// connections that are already open. That is no obstacle if the member has already failed: it has nothing to lose, and
+/// a restart may fix it.
 fn restart_obstacle(members: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
     if let Some(obstacle) = row.known_start_obstacle() {
         return Some(obstacle.to_owned());
@@ -118,7 +121,7 @@ fn restart_obstacle(members: &[MemberReadiness], row: &MemberReadiness) -> Optio
 
 type Link = fn(&MemberReadiness, &MemberReadiness) -> bool;
 
-/// The size of the largest group in which each two members are linked.
+/// The size of the largest group in which every pair of members is linked.
 fn largest_group(rows: &[&MemberReadiness], is_linked: Link) -> usize {
     let Some(position) = rows.iter().position(|one| rows.iter().any(|other| !is_linked(one, other))) else {
         return rows.len();

@@ -8,7 +8,7 @@ use crate::{Decision, Step, seconds};
 const ATTEMPTS_MAX: u32 = 5;
 /// The wait after the first attempt. It doubles with each further one.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
-/// A step that has not been due for this long has worked.
+/// A step that has not been due for this long counts as successful.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! One round: notes what raft and the members' reports say, and asks the rules.
+//! One round of the autopilot: records raft's state and the members' reports, and applies the rules.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,14 +17,15 @@ use crate::{DEFAULT_PRIORITY, Decision, MemberView, Options, Step, Vacancy, disc
 const DEAD: &str = "dead";
 const SILENT: &str = "silent";
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(60);
-/// After a longer time without a round, this member may have been the silent one.
+/// After a longer gap between two rounds, this member itself may have been stalled, so the silence of others proves
+/// nothing.
 const GAP_MAX: Duration = Duration::from_secs(5);
 
 /// What a round needs from outside the node.
 #[derive(Clone, Debug)]
 pub struct Inputs {
     pub stored: Result<Stored, String>,
-    /// Of the members that have answered, this one included. `None` for one that runs etcd.
+    /// The reports of the members that have answered, including this one. `None` for a member that runs etcd.
     pub reports: BTreeMap<u64, Option<MemberReport>>,
     /// The members that have raised NOSPACE.
     pub no_space: Vec<u64>,
@@ -35,8 +36,8 @@ impl Inputs {
         self.reports.get(&id)?.as_ref()
     }
 
-    /// Whether another member has a connection with this one, while the leader has none. Then a link is broken, and the
-    /// member is not dead. One that is connected with the leader too, and still silent, hangs.
+    /// Whether another member has a connection with the member `id`, while the leader has none. In that case a link is
+    /// broken, and the member is not dead. If the member is connected with the leader and still silent, it hangs.
     fn is_cut_off_only_from(&self, leader: u64, id: u64) -> bool {
         let reaches = |from: u64| {
             let links = self.report(from).and_then(|report| report.links.as_ref());
@@ -80,17 +81,19 @@ pub struct Autopilot {
     syncs: BTreeMap<u64, Syncs>,
     priorities: BTreeMap<u64, u64>,
     vacancy: Vacancy,
-    /// From when on the leadership may move again, after this member has moved it, and after any member.
+    /// The earliest times at which the leadership may move again: after a handover by this member, and after one by any
+    /// member.
     after_own_handover: Duration,
     after_any_handover: Duration,
     status: AutopilotStatusResponse,
     retry_limiter: RetryLimiter,
-    /// What the brake has stopped in the last round.
+    /// The steps that the retry limiter has stopped in the last round.
     stopped_steps: Vec<String>,
     steps_taken: u64,
 }
 
-/// Rounds without a gap under one leader. Only the silence of a member may have lasted for longer than its period.
+/// An unbroken series of rounds under one leader. All durations restart with a new period, except the silence of a
+/// member.
 #[derive(Debug, Default)]
 struct Period {
     term: u64,
@@ -99,7 +102,7 @@ struct Period {
     last_round: Duration,
     /// The commit index of the last round, which a healthy member has by now.
     due_index: u64,
-    /// From when on the silence of a member counts at the earliest.
+    /// For each member, the earliest time from which its silence counts.
     known_since: BTreeMap<u64, Duration>,
     healthy_since: BTreeMap<u64, Duration>,
     surplus_since: Option<Duration>,
@@ -201,7 +204,8 @@ impl Autopilot {
         self.after_any_handover = self.after_own_handover;
     }
 
-    /// For this member's report. What it has learnt from others stays out, or each echo would prolong the wait.
+    /// The remaining wait after this member's own handover, for its report. Waits that it has learnt from others are
+    /// left out, or they would echo between members and never end.
     pub fn handover_wait(&self, now: Duration) -> Duration {
         self.after_own_handover.saturating_sub(now)
     }
@@ -218,7 +222,8 @@ impl Autopilot {
         self.priorities.retain(|id, _| raft.has_member(*id));
     }
 
-    /// If this member leads next, it goes on counting. Otherwise each handover would put off the removal of a dead voter.
+    /// Tracks the silent members, so that this member can continue counting if it becomes the leader. Otherwise each
+    /// handover would postpone the removal of a dead voter.
     fn note_silences(&mut self, raft: &RaftView<'_>, inputs: &Inputs) {
         let Some(status) = inputs.report(raft.leader).and_then(|report| report.status.as_ref()) else { return };
         let silent = status.members.iter().filter(|it| it.silent_ms > 0 && !inputs.reports.contains_key(&it.id));
@@ -229,7 +234,7 @@ impl Autopilot {
         self.silences = silent.map(silence).collect();
     }
 
-    /// A leader that runs etcd follows none of these rules, so the best of the others asks it for the leadership.
+    /// A leader that runs etcd follows none of these rules, so the best of the other members asks it to hand over.
     fn follow(&self, options: &Options, raft: &RaftView<'_>, inputs: &Inputs) -> Option<Decision> {
         let voters = raft.members.iter().filter(|member| !member.is_learner);
         let reports = voters.filter_map(|voter| inputs.report(voter.id));
@@ -316,7 +321,8 @@ impl Autopilot {
         }
         let known_since = *period.known_since.entry(id).or_insert(now);
         let answers = is_leader || heard_at.is_some_and(|at| now <= at + raft.election_timeout);
-        // Heartbeats are not enough: the last may be a timeout old, and they also pass if only the member can connect.
+        // Heartbeats are not enough: the last one may be a whole timeout old, and they also arrive if connections can
+        // be opened in only one direction.
         let is_fit = inputs.reports.contains_key(&id)
             && inputs.report(id).is_none_or(|report| !report.stopping && !report.disk_hangs);
         // Until it has published its name, nobody knows whether it is to stay a learner.
@@ -383,7 +389,7 @@ pub fn dead_members(status: &AutopilotStatusResponse) -> Vec<u64> {
     status.members.iter().filter(|member| status.enabled && member.state == DEAD).map(|member| member.id).collect()
 }
 
-/// The members from which a leader with this status has just heard. Earlier releases only tell the state.
+/// The members from which a leader with this status has just heard. Earlier releases report only each member's state.
 pub fn heard_members(status: &AutopilotStatusResponse) -> Vec<u64> {
     let is_heard = |member: &&MemberHealth| member.heard || ![SILENT, DEAD].contains(&member.state.as_str());
     status.members.iter().filter(is_heard).map(|member| member.id).collect()

@@ -7,7 +7,7 @@ use proto::reports::MemberReport;
 
 const SAMPLES_MAX: usize = 15;
 const SAMPLES_MIN: usize = 8;
-/// An idle disk gets a new chance after this time.
+/// Samples expire after this time, so that an idle disk that was slow gets another chance.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
-//! Keeps spares from taking the place of a voter that is on its way back.
+//! Keeps spares from taking the place of a voter that is about to rejoin.
 //!
-//! A voter that has lost its disk removes its old ID, and then adds a new one. Nobody can tell that removal from another
-//! one, so spares wait a moment after each.
+//! A voter that has lost its disk removes its old ID, and then adds a new one. That removal looks like any other, so
+//! spares wait a moment after every removal.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use proto::etcdserverpb::Member;
 /// Between its two changes, the returning member asks all addresses of `--join` again, and some may be silent.
 const HELD_FOR: Duration = Duration::from_secs(10);
 
-/// Whoever decides on promotions keeps one, and shows it each list of members first.
+/// Tracks the removals of voters. Code that decides on promotions must first pass each new member list to it.
 #[derive(Debug, Default)]
 pub struct Vacancy {
     voters: Vec<u64>,
     learners: Vec<u64>,
-    /// The learners from before the last removal of a voter. A later one may be that voter.
+    /// The learners that existed before the last removal of a voter. A newer learner may be the returning voter.
     waiting: Vec<u64>,
     held_until: Duration,
 }
@@ -31,7 +31,7 @@ impl Vacancy {
         }
     }
 
-    /// For how long this learner must still leave a free place alone.
+    /// How long this learner must still wait before it may be promoted.
     pub fn wait_of(&self, learner: u64, now: Duration) -> Duration {
         if self.waiting.contains(&learner) { self.held_until.saturating_sub(now) } else { Duration::ZERO }
     }

@@ -26,8 +26,9 @@ pub struct Options {
     pub read_only: bool,
     /// Opens the commit before the last one. Only for a read-only database.
     pub previous_commit: bool,
-    /// Accepts a file that lacks its end, whose pages are then unreadable. Also accepts damaged meta pages, if the checksums
-    /// have their commits; only [`ReadTx::salvage_buckets`] finds the buckets of these. Only for a read-only database.
+    /// Accepts a truncated file, whose missing pages are then unreadable. Also accepts damaged meta pages if the
+    /// checksums have their commits; only [`ReadTx::salvage_buckets`] finds the buckets of such a commit. Only for a
+    /// read-only database.
     pub may_lack_pages: bool,
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
@@ -40,8 +41,8 @@ pub struct Options {
     pub grow_bytes: u64,
     /// The mode of a new file.
     pub mode: u32,
-    /// The file with the checksums of the pages. If it lacks those of the last commit, a writable database makes them
-    /// anew while it is opened, and a read-only one goes without.
+    /// The file with the checksums of the pages. If it lacks those of the last commit, a writable database recomputes
+    /// them while it is opened, and a read-only one works without checksums.
     pub checksums: Option<PathBuf>,
 }
 
@@ -110,7 +111,7 @@ pub(crate) struct Writer {
     pub(crate) file_len: u64,
     /// Pages from here on were not written since the file was last truncated here.
     pub(crate) written_end: u64,
-    /// The next commit must not reuse the pages that so many of the last ones have replaced.
+    /// The number of recent commits whose replaced pages the next commit must not reuse.
     pub(crate) resting_commits: u64,
     pub(crate) poisoned: bool,
 }
@@ -130,7 +131,7 @@ impl Db {
         Db { shared: Arc::new(Shared { store, options, journal: OnceLock::new(), published, writer }) }
     }
 
-    /// Tells `journal` of all further commits. A database has at most one.
+    /// Reports all further commits to `journal`. A database has at most one journal.
     pub fn set_journal(&self, journal: Arc<dyn Journal>) {
         assert!(self.shared.journal.set(journal).is_ok(), "the database has a journal already");
     }

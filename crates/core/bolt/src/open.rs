@@ -140,8 +140,9 @@ fn open_checksums(disk: &Arc<dyn Disk>, options: &Options, meta: &Meta) -> Optio
     (sums.is_some() || !options.read_only).then(|| Checksums::new(file, sums))
 }
 
-/// The meta page, which changes with each commit, and what tells files apart that have had the same number of commits:
-/// the stamp, or else the root page, with the root of each bucket and the whole content of small ones.
+/// Identifies a commit of a particular file. It consists of the meta page, which changes with each commit, and of
+/// something that distinguishes files with the same number of commits. That is the stamp if there is one. Otherwise it
+/// is the root page, which has the root of each bucket and the whole content of small buckets.
 pub(crate) fn fingerprint(store: &PageStore, meta: &Meta) -> Result<Bytes> {
     if meta.stamp != 0 {
         return Ok(stamped_fingerprint(meta));

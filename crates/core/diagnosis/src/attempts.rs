@@ -1,4 +1,5 @@
-//! How often a read or a write is tried before it counts as failed or slow. The caller has the clock and the deadline.
+//! Decides how often a read or a write is tried before it counts as failed or slow. The caller measures the time and
+//! enforces the deadline.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Folds findings into the one that names their cause, so that a reader has one thing to fix. The cause lists their
-//! titles and takes their level, so no symptom is hidden and the exit code stays the same.
+//! Merges findings into the finding that names their cause, so that the reader has one thing to fix. The cause lists
+//! the titles of its symptoms and takes over their level, so no symptom is hidden and the exit code stays the same.
 
 use proto::quoratepb::Finding;
 
@@ -15,11 +15,13 @@ const SYMPTOMS: [&str; 7] =
 enum Reach {
     /// At its member.
     Member,
-    /// At all members if it concerns the cluster, the leader, or a voter that each majority needs. Otherwise at its member.
+    /// At all members, if the cause concerns the cluster, the leader, or a voter that every majority needs. Otherwise
+    /// only at the member that it concerns.
     Majority,
 }
 
-/// The kinds that explain symptoms. An earlier one gets a symptom first, and explains those that come later in this list.
+/// The kinds of findings that explain symptoms, in order of precedence. A kind also explains the kinds after it in this
+/// list.
 const CAUSES: [(&str, Reach); 16] = [
     ("directory-lost", Reach::Member),
     ("database-damaged", Reach::Member),
@@ -72,7 +74,7 @@ pub(crate) fn fold(cluster: &Cluster<'_>, findings: Vec<Finding>) -> Vec<Finding
     groups.finish()
 }
 
-/// Whether a fault of these members reaches all others. The ID 0 stands for the cluster.
+/// Whether a fault of these members affects all other members. The ID 0 stands for the cluster.
 fn affects_all_members(cluster: &Cluster<'_>, ids: &[u64]) -> bool {
     let other_voters = cluster.members.iter().filter(|member| !member.is_learner && !ids.contains(&member.id));
     ids.iter().any(|id| *id == 0 || Some(*id) == cluster.leader) || other_voters.count() < cluster.majority()
@@ -82,13 +84,13 @@ fn is_same_member(cause: &Finding, effect: &Finding) -> bool {
     cause.member_id != 0 && cause.member_id == effect.member_id
 }
 
-/// The evidence of a failed connection ends with its error, and the error ends with its reason, after the address.
+/// Compares the reasons of two failed connections. The reason is the end of the evidence, after the address.
 fn has_same_failure_reason(one: &Finding, other: &Finding) -> bool {
     let has_same_reason = one.evidence.rsplit(": ").next() == other.evidence.rsplit(": ").next();
     one.kind == other.kind && has_same_reason && other.commands.is_empty()
 }
 
-/// Each finding with the titles of those that it explains.
+/// Each finding, with the titles of the findings that it explains.
 struct Groups(Vec<(Finding, Vec<String>)>);
 
 impl Groups {
@@ -96,7 +98,7 @@ impl Groups {
         self.0.iter().map(|(finding, _)| finding).filter(move |finding| finding.kind == kind)
     }
 
-    /// Moves each finding into the first one of this kind that explains it.
+    /// Merges each finding into the first finding of this kind that explains it.
     fn fold(&mut self, kind: &str, explains: impl Fn(&Finding, &Finding) -> bool) {
         while let Some((cause, effect)) = self.find_pair(kind, &explains) {
             let (finding, titles) = self.0[effect].clone();
@@ -111,7 +113,7 @@ impl Groups {
     fn find_pair(&self, kind: &str, explains: impl Fn(&Finding, &Finding) -> bool) -> Option<(usize, usize)> {
         let all = || self.0.iter().map(|(finding, _)| finding).enumerate();
         all().filter(|(_, cause)| cause.kind == kind).find_map(|(cause_index, cause)| {
-            // A fault of the past must not hide one that goes on.
+            // A past fault must not hide a current one.
             let mut others = all().filter(|(index, effect)| *index != cause_index && (effect.past || !cause.past));
             others.find(|(_, effect)| explains(cause, effect)).map(|(index, _)| (cause_index, index))
         })

@@ -1,4 +1,4 @@
-//! Certificates that end, that can't be used, that other members refuse, or that open too much.
+//! Findings about certificates that expire, can't be used, are refused by other members, or grant too much access.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,8 @@ fn unusable(cluster: &Cluster<'_>, facts: &MemberFacts, file: &CertificateFacts)
 fn outside_validity(cluster: &Cluster<'_>, facts: &MemberFacts, file: &CertificateFacts) -> Option<Finding> {
     let left_ms = file.not_after_ms.saturating_sub(facts.time_ms);
     let life_ms = file.not_after_ms.saturating_sub(file.not_before_ms);
-    // One that lives for a day or less is renewed by a program, which is late only in its last quarter.
+    // A certificate with a lifetime of a day or less is renewed automatically. The renewal is late only in the last
+    // quarter of the lifetime.
     let is_late = left_ms < life_ms / 4;
     let is_early = facts.time_ms < file.not_before_ms;
     if !is_early && (left_ms > WARNING_MS || (life_ms <= DAY_MS && !is_late)) {
@@ -123,7 +124,7 @@ pub(crate) fn refusals<'a>(cluster: &Cluster<'a>) -> Vec<Refusal<'a>> {
     cluster.links().filter_map(|(from, link)| refusal_of(cluster, from, link)).collect()
 }
 
-/// Blames the member that is at odds with the most others: either its certificate is wrong, or what it trusts.
+/// Blames the member that conflicts with the most others: either its certificate or its trusted CAs are wrong.
 fn of_refusals(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let mut left = refusals(cluster);
     loop {

@@ -11,14 +11,16 @@ use crate::finding::{Parts, count, shell_word, shown, span, warning};
 use crate::latency::RECENT_SECONDS;
 use crate::series::Series;
 
-/// Trouble with calls counts if it has occurred in so many different seconds of the window. A person's mistake does not.
+/// Failed calls are reported if they occurred in at least this many different seconds of the window. This excludes a
+/// single mistake by a person.
 const SECONDS_MIN: usize = 5;
 const WINDOW_MS: i64 = 12_000;
-/// A command with a wrong certificate gives up sooner. A program goes on, but may pause for minutes between attempts.
+/// Refused handshakes are reported if they span this long. A manual command with a wrong certificate gives up sooner. A
+/// program keeps trying, but may pause for minutes between attempts.
 const HANDSHAKES_SPAN_MS_MIN: i64 = 10_000;
-/// A renewal that has failed after so long has waited for the leader.
+/// A renewal that failed after this long was waiting for the leader.
 const RENEWAL_WAIT_MS_MIN: i64 = 1000;
-/// Calls are slow if most of them were in so many of the recent seconds.
+/// Calls count as slow if most of them were slow in at least this many of the recent seconds.
 const SLOW_SECONDS_MIN: i64 = 8;
 /// As in etcd's alert `etcdGRPCRequestsSlow`.
 const SLOW_MINUTES_MIN: i64 = 10;
@@ -76,8 +78,8 @@ fn refused_handshakes(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Find
     is_pattern.then(|| series.complete_finding(finding, &evidence, remedy))
 }
 
-/// It is critical if the renewals wait in vain. One that is refused at once is the fault of its client, or of a cause that has
-/// its own finding.
+/// The finding is critical if renewals time out. A renewal that is refused immediately is the client's fault, or has a
+/// cause with its own finding.
 fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let recent = series.filter(|episode| episode.ended_ms_ago < WINDOW_MS)?;
     let critical = outlast_an_election(recent.episodes().filter(|episode| episode.length_ms >= RENEWAL_WAIT_MS_MIN));
@@ -96,7 +98,8 @@ fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding>
     })
 }
 
-/// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
+/// Whether the renewals have been failing for longer than an election takes. The renewals of one stream wait and fail
+/// together, so their waiting time counts too.
 fn outlast_an_election<'a>(renewals: impl Iterator<Item = &'a Episode>) -> bool {
     // The seconds in which one has waited or failed. A client with one renewal at a time fails only every few seconds.
     let waits = renewals.flat_map(|episode| {
@@ -142,7 +145,8 @@ fn slow_calls(cluster: &Cluster<'_>, ids: &[u64]) -> Finding {
         .of_all(ids.iter().copied())
 }
 
-/// Clients end their streams at any time. A timeout ends most of them after the same time.
+/// Clients may end their streams at any time. But if most streams end after the same duration, a timeout is cutting
+/// them.
 fn cut_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let mut lengths: Vec<i64> = series.episodes().map(|episode| episode.length_ms).collect();
     lengths.sort_unstable();
@@ -160,7 +164,8 @@ fn cut_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     (is_pattern && has_repeated).then(|| alike.complete_finding(finding, &evidence, remedy))
 }
 
-/// A member may be behind the one that has told a client the revision, so the newest of all counts.
+/// The client may have learnt the revision from a member that is further ahead, so compare with the newest revision of
+/// all members.
 fn future_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let revision = cluster.reporting().filter_map(|facts| facts.store.as_ref()).map(|store| store.revision).max()?;
     let is_ahead = |episode: &Episode| (revision + 2..NEVER_REACHED).contains(&episode.revision);

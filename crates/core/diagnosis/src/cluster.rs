@@ -1,4 +1,4 @@
-//! What follows from the facts for all rules: who runs, who leads, and who is cut off.
+//! Conclusions from the facts that all rules share: which members run, which one leads, and which are cut off.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member};
 use proto::quoratepb::{Attempt, FailedEndpoint, SizeFacts, Trial};
@@ -13,7 +13,7 @@ use crate::readiness;
 
 pub(crate) struct Cluster<'a> {
     pub members: &'a [Member],
-    /// Without those of removed members.
+    /// The facts of the current members. Removed members are left out.
     facts: Vec<&'a MemberFacts>,
     pub leader: Option<u64>,
     pub failed_endpoints: &'a [FailedEndpoint],
@@ -41,9 +41,9 @@ impl<'a> Cluster<'a> {
             split_has_other_id: all.split_has_other_id,
         };
         let newest = cluster.reporting().filter(|facts| facts.leader != 0).max_by_key(|facts| facts.term);
-        // Followers name a leader for an election timeout after its end.
+        // Followers still name a leader for an election timeout after it has stopped.
         let has_ended = |id: &u64| !cluster.is_running(*id) && cluster.links_to(*id).next().is_some();
-        // A leader goes on over its open connections while new ones fail for a certificate.
+        // A leader keeps working over its open connections, even if new ones fail because of a certificate.
         let is_only_refused = |id: &u64| {
             let mut open = cluster.links_to(*id).filter(|(_, link)| link.has_old_connection);
             open.any(|(_, link)| matches!(link.cause(), Cause::OwnCertificate | Cause::OtherCertificate))
@@ -56,7 +56,7 @@ impl<'a> Cluster<'a> {
         self.facts.iter().copied().find(|facts| facts.id == id)
     }
 
-    /// The members that have told at least their status.
+    /// The members that have reported at least their status.
     pub fn reporting(&self) -> impl Iterator<Item = &'a MemberFacts> {
         self.facts.iter().copied().filter(|facts| facts.detail() >= Detail::Status)
     }
@@ -112,7 +112,7 @@ impl<'a> Cluster<'a> {
         self.members.iter().any(|member| member.id == id && !member.is_learner)
     }
 
-    /// The alarms of a member that lags may have been lifted.
+    /// The active alarms of this kind. A member that lags may still list alarms that have been cleared.
     pub fn alarms(&self, kind: AlarmType) -> impl Iterator<Item = &'a AlarmMember> {
         let newest = self.reporting().max_by_key(|facts| facts.applied_index);
         newest.into_iter().flat_map(|facts| &facts.alarms).filter(move |alarm| alarm.alarm() == kind)
@@ -123,7 +123,7 @@ impl<'a> Cluster<'a> {
         told.max_by_key(|(applied_index, _)| *applied_index).map(|(_, size)| size)
     }
 
-    /// What members have tried themselves and what a client has tried at them, each with the member's ID.
+    /// The attempts that members have made themselves and those that a client has made, each with the member's ID.
     pub fn attempts(&self, request: Request) -> impl Iterator<Item = (u64, &'a Attempt)> {
         let own = self.reporting().map(|facts| (facts.id, &facts.write, &facts.read));
         let of_client = self.trials.iter().map(|trial| (trial.member_id, &trial.write, &trial.read));
@@ -175,8 +175,8 @@ impl<'a> Cluster<'a> {
         self.leader.is_some() && self.voters_working() >= self.majority()
     }
 
-    /// Whether the other voters are a majority that works, and none of it knows of a fault in its data. All advice that
-    /// gives up a member's data needs this proof that a sound copy remains.
+    /// Whether the other voters form a working majority, and none of them knows of a fault in its data. Any advice that
+    /// discards a member's data must check this first, so that a good copy remains.
     pub fn can_do_without(&self, id: u64) -> bool {
         let mut rows = readiness::rows(self);
         for (member, row) in self.members.iter().zip(&mut rows) {

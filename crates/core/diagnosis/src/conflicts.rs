@@ -12,7 +12,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let differing = || all().filter(|(_, conflicts)| !conflicts.membership.is_empty());
     let outvoted = || differing().filter(|(_, conflicts)| conflicts.membership_outvoted);
     findings.extend(outvoted().map(|(id, conflicts)| wrong_list(cluster, id, conflicts)));
-    // Members of etcd don't compare themselves, so then only the others tell.
+    // Members that run etcd don't compare their lists, so only the other members can report a difference.
     if let Some((id, conflicts)) = differing().next().filter(|_| outvoted().next().is_none()) {
         findings.push(different_lists(evidence(cluster, id, &conflicts.membership)));
     }
@@ -120,7 +120,8 @@ fn different_lists(evidence: String) -> Finding {
         )
 }
 
-/// The remedy discards data only in the cluster that is asked, names its members, and never does so in one that serves.
+/// The remedy discards data only in the cluster that was asked, and only if that cluster does not serve. It names the
+/// affected members.
 fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
     let finding = critical("two-clusters", "The addresses of --join lead to another cluster").because(evidence(
         cluster,
@@ -145,8 +146,8 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
     ))
 }
 
-/// If this cluster works, and the machine of one of its members runs another one, that machine is the odd one. Its data may
-/// still be the newer, so the remedy keeps it.
+/// If this cluster works, and the machine of one of its members runs another cluster, that machine is at fault. Its
+/// data may still be newer, so the remedy keeps it.
 fn left_behind(cluster: &Cluster<'_>, evidence: &str) -> Option<Finding> {
     let ids = || cluster.members.iter().map(|member| member.id).filter(|id| cluster.is_url_taken_by_other_cluster(*id));
     let first = ids().next().filter(|_| cluster.can_commit())?;

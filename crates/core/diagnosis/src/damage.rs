@@ -38,8 +38,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// A member that has applied a new write has also applied all that others had before. That needs no digest, so it holds
-/// for members of etcd too.
+/// Finds a member whose revision is too low. A member that has applied a new write must also have every revision that
+/// the others had before. This check needs no digest, so it also works for members that run etcd.
 fn lower_revision(cluster: &Cluster<'_>) -> Option<Finding> {
     let told = cluster.reporting().filter_map(|facts| Some((facts.store.as_ref()?.revision, facts.id)));
     let (highest, witness) = told.max()?;
@@ -77,7 +77,8 @@ fn different_hashes(cluster: &Cluster<'_>) -> Option<Finding> {
 pub(crate) fn unchecked(cluster: &Cluster<'_>) -> Option<String> {
     let hashes = || cluster.trials.iter().filter_map(|trial| trial.hash);
     let compactions: BTreeSet<i64> = hashes().map(|hash| hash.compact_revision).collect();
-    // For the revision of a compaction, a member that has not restarted since gives the hash from before it.
+    // At the revision of a compaction, a member that has not restarted since then returns the hash from before the
+    // compaction.
     let reason = if hashes().any(|hash| hash.compact_revision == hash.hash_revision) {
         "that needs a write after the last compaction"
     } else {
@@ -86,7 +87,7 @@ pub(crate) fn unchecked(cluster: &Cluster<'_>) -> Option<String> {
     (compactions.len() > 1).then(|| format!("whether the members have the same keys ({reason})"))
 }
 
-/// Whether members that are a majority, with this one, have just found their data equal.
+/// Whether a majority that includes this member has just found its data equal.
 pub(crate) fn agrees_with_majority(cluster: &Cluster<'_>, id: u64) -> bool {
     let Some(facts) = cluster.integrity_of(id).filter(|facts| integrity::is_fit(facts)) else { return false };
     let voters = cluster.members.iter().filter(|member| !member.is_learner);
@@ -230,7 +231,7 @@ fn differing(cluster: &Cluster<'_>, id: u64) -> Finding {
     ))
 }
 
-/// For a member without data. Both `--join` and `member replace` make a voter.
+/// How to replace a member that has no data. Both `--join` and `member replace` create a voter.
 pub(crate) fn how_to_replace(cluster: &Cluster<'_>, id: u64) -> &'static str {
     match cluster.is_voter(id) {
         true => "start it with --join, or replace it with `etcdctl member replace`",

@@ -1,11 +1,12 @@
-//! Facts from several sources, made into one set.
+//! Merges the facts from several sources into one set.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
 use proto::quoratepb::StoreFacts;
 use proto::reports::member_facts::Detail;
 use proto::reports::{ClusterFacts, MemberFacts};
 
-/// A status has no times. A member that is so many entries behind refuses requests.
+/// A status does not say how long entries have waited, so count them instead. A member that is this many entries behind
+/// refuses requests.
 const OVERDUE_ENTRIES: u64 = 5000;
 /// How the error of an endpoint or of an attempt begins if the login got no response. The password may well be right.
 pub const LOGIN_TIMEOUT: &str = "the login has timed out";
@@ -13,7 +14,8 @@ pub const LOGIN_TIMEOUT: &str = "the login has timed out";
 pub const OTHER_CLUSTER: &str = "a member of another cluster answers";
 const HIDDEN: &str = "only root may see the cause";
 
-/// Keeps the more detailed facts of a member. Of a member that tells nothing, the first reason is kept.
+/// Adds the facts of a member, unless more detailed ones are present. If the member reports nothing, the first reason
+/// for that is kept.
 pub fn add(cluster: &mut ClusterFacts, new: MemberFacts) {
     match cluster.facts.iter_mut().find(|known| known.id == new.id) {
         Some(known) if new.detail() > known.detail() => *known = new,
@@ -74,7 +76,7 @@ pub fn remove_names(cluster: &mut ClusterFacts) {
     }
 }
 
-/// Removes all that other calls tell only to root.
+/// Removes everything that other calls reveal only to root.
 pub fn remove_private(cluster: &mut ClusterFacts) {
     remove_names(cluster);
     for facts in &mut cluster.facts {

@@ -51,7 +51,7 @@ impl Parts for Finding {
     }
 }
 
-/// Other people's text, on one line and without power over a terminal.
+/// Makes foreign text fit on one line and safe to print on a terminal.
 pub(crate) fn shown(text: &[u8]) -> String {
     let quoted = gotext::quote_bytes(text);
     let inner = quoted[1..quoted.len() - 1].replace("\\\"", "\"");
@@ -82,7 +82,7 @@ pub(crate) fn span(millis: i64) -> String {
     let millis = millis.unsigned_abs();
     let units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "s")];
     let (length, unit) = units.into_iter().find(|(length, _)| millis >= 2 * length).unwrap_or((1, "ms"));
-    // What is left of a certificate must not seem longer than it is.
+    // The remaining lifetime of a certificate must not be rounded up.
     let rounding = if length <= 1000 { length / 2 } else { 0 };
     format!("{} {unit}", (millis + rounding) / length)
 }

@@ -1,4 +1,4 @@
-//! For how long the requests of clients have been slow at one member. It gets their counts about once a second.
+//! Tracks how long client requests have been slow at one member. It receives the request counts about once a second.
 
 use std::collections::VecDeque;
 

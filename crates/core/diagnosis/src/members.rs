@@ -38,7 +38,7 @@ fn no_leader(cluster: &Cluster<'_>) -> Finding {
 
 fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
     let (id, name) = (member.id, cluster.name(member.id));
-    // A member that has refused a certificate, or has shown one, is there.
+    // A member that has refused or presented a certificate is evidently running.
     let has_refusal = refusals(cluster).iter().any(|refusal| [refusal.owner, refusal.refuser].contains(&id));
     if !cluster.is_running(id) {
         return (!has_refusal).then(|| missing(cluster, member));

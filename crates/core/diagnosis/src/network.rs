@@ -10,7 +10,7 @@ use crate::facts::is_same;
 use crate::finding::{Parts, critical, shown, span, warning};
 use crate::requests::late_login;
 
-/// An election timeout should cover so many round trips.
+/// An election timeout should be at least this many round trips long.
 const ROUND_TRIPS_PER_TIMEOUT: i64 = 10;
 const CLOCK_DIFFERENCE_MS_MAX: i64 = 1000;
 

@@ -1,4 +1,4 @@
-//! Faults of the last quarter of an hour, which one moment may not show.
+//! Faults of the last 15 minutes, which a check at a single moment may miss.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,11 @@ use crate::space::SLOW_DISK_REMEDY;
 
 /// One or two elections may follow from a single fault, which has a finding of its own.
 const ELECTIONS_MIN: usize = 3;
-/// A disk is slow after so many syncs of a second, or after one that is long enough to make clients time out.
+/// A disk counts as slow after this many syncs that took a second, or after one sync that was long enough to make
+/// clients time out.
 const SLOW_SYNCS_MIN: usize = 3;
 const LONG_SYNC_MS: i64 = 4000;
-/// More restarts than two rolling ones need, and at least so many, are a loop.
+/// Restarts count as a loop if there are at least this many, and more than two rolling restarts would explain.
 const RESTARTS_MIN: usize = 6;
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
@@ -56,7 +57,8 @@ fn restart_loop(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Finding> {
 }
 
 fn deletion(series: &Series<'_>) -> Finding {
-    // Members look at different times. The lowest revision of the last seconds is before the deletion for all of them.
+    // Members take their samples at different times. The lowest revision of the last seconds is before the deletion for
+    // all of them.
     let last_ms_ago = series.newest().map_or(0, |(_, episode)| episode.ended_ms_ago);
     let of_last = series.episodes().filter(|episode| episode.ended_ms_ago - last_ms_ago < 5000);
     let revision = of_last.map(|episode| episode.revision).min().unwrap_or(0);
@@ -86,7 +88,8 @@ fn slow_syncs(name: &str, series: &Series<'_>) -> Option<Finding> {
     is_slow.then(|| series.complete_finding(finding, &evidence, SLOW_DISK_REMEDY))
 }
 
-/// Each term counts once. A member may have missed that the old leader asked for it, so one witness of that is enough.
+/// Each term counts once. If any member saw that the old leader asked for the election, it counts as a handover,
+/// because the others may have missed that.
 fn elections(cluster: &Cluster<'_>) -> Option<Finding> {
     let seen = Series::of(cluster.reporting(), Kind::Election)?;
     let mut by_term: BTreeMap<u64, _> = seen.0.into_iter().map(|entry| (entry.1.term, entry)).collect();

@@ -10,7 +10,7 @@ use crate::finding::shown;
 use crate::setup::is_data_directory;
 use crate::space::hangs;
 
-/// With less, a member can't make the next segment of its log.
+/// With less free space, a member can't create the next segment of its log.
 const FREE_BYTES_MIN: i64 = 64_000_000;
 
 pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
@@ -59,7 +59,8 @@ fn unready_reason(cluster: &Cluster<'_>, id: u64) -> Option<String> {
         // A linearizable read proves a leader, also if the member that asks knows none.
         (_, Some(_)) => None,
         (_, None) if cluster.leader.is_none() || cluster.is_cut_off(id) => Some("it has no leader".to_owned()),
-        // Such a release tries a read whenever it has a leader. It has found one only while it gathered its facts.
+        // This release tries a read whenever it has a leader. No read means that it found the leader only while it
+        // gathered its facts.
         (_, None) => {
             (facts.tells_next_start && facts.read.is_none()).then(|| "it had no leader when it was checked".to_owned())
         }
@@ -109,7 +110,8 @@ fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<St
     (fails && !works_back).then(|| format!("{why}; mend that link, or move the leader"))
 }
 
-/// A damaged database is no obstacle, because a start repairs it. Nor is a lost directory, which only a restart ends.
+/// Why the member might not start again. A damaged database is no obstacle, because a start repairs it. A lost
+/// directory is no obstacle either, because only a restart fixes it.
 fn start_obstacle(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<String> {
     if facts.forces_new_cluster && cluster.members.len() > 1 {
         let why = "it has --force-new-cluster, which would remove all other members at its next start. Take the flag out, \

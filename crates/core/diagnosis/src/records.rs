@@ -24,7 +24,7 @@ fn archive(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let up = || cluster.reporting().filter(|facts| cluster.is_up(facts.id));
     let all: Vec<(u64, &ArchiveStatusResponse)> =
         up().filter_map(|facts| Some((facts.id, facts.archive.as_ref()?))).collect();
-    // Only the writer knows the present state. Without one, an error tells most.
+    // Only the writer knows the current state. If there is no writer, a status with an error is the most informative.
     let Some(&(id, best)) = all.iter().max_by_key(|(_, it)| (it.writing, !it.error.is_empty(), it.revision)) else {
         return;
     };

@@ -1,5 +1,5 @@
-//! Whether the cluster does its job: writes, linearizable reads, client URLs and tokens. These findings need no known
-//! cause, so an unknown one can't look healthy.
+//! Checks whether the cluster does its job: writes, linearizable reads, client URLs and tokens. These findings need no
+//! known cause, so a cluster with an unknown fault does not look healthy.
 
 use proto::quoratepb::{Attempt, Diagnosis, FailedEndpoint, Finding, Trial};
 use proto::reports::ClusterFacts;
@@ -23,7 +23,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     findings.extend(refused_tokens(cluster));
 }
 
-/// Without the members that have a finding which says that they can't serve.
+/// The attempts of this request, except at members that already have a finding which says that they can't serve.
 fn attempts<'a>(cluster: &Cluster<'a>, request: Request) -> impl Iterator<Item = (u64, &'a Attempt)> {
     let is_stalled = |id: u64| cluster.integrity_of(id).is_some_and(|facts| facts.stalled);
     cluster.attempts(request).filter(move |(id, _)| cluster.is_up(*id) && !is_stalled(*id))
@@ -63,7 +63,7 @@ fn slow(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(finding.remedy(FIND_THE_CAUSE).of_all(slow.iter().map(|(_, id, _)| *id)))
 }
 
-/// The diagnosis if no member has told anything, because logins time out.
+/// The diagnosis if no member has reported anything because logins time out.
 pub(crate) fn without_login(facts: &ClusterFacts) -> Option<Diagnosis> {
     let finding = facts.failed_endpoints.iter().find_map(late_login).filter(|_| facts.facts.is_empty())?;
     let unchecked = vec!["everything else (that needs a login)".to_owned()];

@@ -7,16 +7,16 @@ use proto::reports::{Episode, MemberFacts};
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, span};
 
-/// A fault that comes and goes may just be between two episodes for so long.
+/// An intermittent fault counts as over after this long without an episode.
 const OVER_AFTER_MS: i64 = 60_000;
 
-/// Episodes of one kind, each with the member that tells it. There is at least one.
+/// Episodes of one kind, each with the member that reported it. There is at least one.
 pub(crate) struct Series<'a>(pub Vec<(&'a MemberFacts, &'a Episode)>);
 
 impl<'a> Series<'a> {
     pub fn of(members: impl Iterator<Item = &'a MemberFacts>, kind: Kind) -> Option<Series<'a>> {
         let all = members.flat_map(|facts| facts.episodes.iter().map(move |episode| (facts, episode)));
-        // A later release may have more kinds, which must not read as the first one.
+        // A later release may have more kinds. They must not be mistaken for the default kind.
         let entries: Vec<_> = all.filter(|(_, episode)| episode.kind == kind as i32).collect();
         (!entries.is_empty()).then_some(Series(entries))
     }
@@ -32,11 +32,11 @@ impl<'a> Series<'a> {
     }
 
     pub fn newest(&self) -> Option<(&'a MemberFacts, &'a Episode)> {
-        // Of those of one time, the last one has the detail.
+        // Among episodes with the same time, the last one has the detail.
         self.0.iter().rev().min_by_key(|(_, episode)| episode.ended_ms_ago).copied()
     }
 
-    /// The names of the members that tell the episodes.
+    /// The names of the members that reported the episodes.
     pub fn members(&self, cluster: &Cluster<'_>) -> String {
         cluster.names(self.member_ids())
     }

@@ -12,7 +12,7 @@ use crate::{damage, members};
 const QUOTA_WARNING_PERCENT: i64 = 80;
 /// What counts as the quota of a store that has none.
 const QUOTA_BYTES_ASSUMED: i64 = 2 << 30;
-/// Of the free pages in its file, Quorate counts at most so many bytes towards the quota.
+/// Quorate counts at most this many bytes of free pages towards the quota.
 const SPARE_BYTES_COUNTED: i64 = 1 << 20;
 /// What the database needs for a key, beyond the bytes of the key and its value.
 const RECORD_OVERHEAD_BYTES: i64 = 56;
@@ -35,7 +35,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             .filter_map(|facts| Some((facts, facts.store.as_ref()?)))
     };
     let is_full = cluster.alarms(AlarmType::Nospace).next().is_some();
-    // A learner of Quorate raises no alarm. But it does so as soon as it is promoted, which only one on trial won't be.
+    // A Quorate learner raises no alarm until it is promoted. Only a learner on trial is not expected to be promoted.
     let can_stop_writes = |facts: &MemberFacts| is_full || !members::is_on_trial(cluster, facts.id);
     let spaces =
         stores().filter(|(facts, _)| can_stop_writes(facts)).map(|(facts, store)| Space { cluster, facts, store });
@@ -78,7 +78,7 @@ fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {
              then lift the alarm with `etcdctl alarm disarm`.",
         ),
         1.. if !is_member => finding.remedy("That member has been removed, so lift the alarm:").run(DISARM),
-        // The alarm is no proof: a damaged leader of etcd blames a sound member.
+        // The alarm proves nothing: a damaged etcd leader blames a healthy member.
         _ => finding
             .remedy(
                 "Compare the hashes at one revision. If a majority has the same, stop the other member, move its data \
@@ -221,7 +221,7 @@ impl Space<'_> {
 
 fn unused(cluster: &Cluster<'_>, (facts, store): (&MemberFacts, &StoreFacts)) -> Option<Finding> {
     let unused = store.file_bytes - store.used_bytes;
-    // Free pages don't count towards the quota of Quorate, and they carry a member over a full disk.
+    // In Quorate, free pages don't count towards the quota, and they let a member keep writing if the disk is full.
     (facts.quorate_version.is_empty() && unused > store.used_bytes.max(UNUSED_BYTES_MIN)).then(|| {
         warning("space-unused", format!("Most of the database file of {} is unused", cluster.name(facts.id)))
             .of(facts.id)

@@ -1,4 +1,4 @@
-//! What one member has gone through in the last quarter of an hour. It gets a [`Moment`] about once a second.
+//! The history of one member's faults in the last 15 minutes. It receives a [`Moment`] about once a second.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,9 +13,9 @@ pub const STALL_MIN: Duration = Duration::from_secs(5);
 /// A commit of the database may write many megabytes, so it gets more time than a sync of the log.
 pub const COMMIT_HANG_MIN: Duration = Duration::from_secs(10);
 const SLOW_SYNC_MIN: Duration = Duration::from_secs(1);
-/// For each kind, so that one kind can't push out another.
+/// The limit applies to each kind separately, so that one kind can't displace another.
 const EPISODES_MAX: usize = 100;
-/// How long an applied entry proves that writes work. An idle cluster gets no more probes than that.
+/// How long an applied entry counts as proof that writes work. An idle cluster is probed at most this often.
 const PROOF_AGE_MAX: Duration = Duration::from_secs(300);
 /// How long a failed proposal or a wait casts doubt on that proof.
 const DOUBT_AGE_MAX: Duration = Duration::from_secs(10);
@@ -125,7 +125,7 @@ impl Timeline {
         self.stalled_since.zip(self.last).map_or(Duration::ZERO, |(since, last)| last.at - since)
     }
 
-    /// Whether recent traffic shows that writes work, so that no probe is needed.
+    /// Whether recent traffic proves that writes work, so that no probe is needed.
     pub fn proves_writes(&self, now: Duration) -> bool {
         let is_within = |at: Option<Duration>, age_max| at.is_some_and(|at| now.saturating_sub(at) <= age_max);
         // A start ends with a write.
@@ -145,7 +145,7 @@ fn episode(kind: Kind, length: Duration) -> Episode {
     Episode { kind: kind as i32, length_ms: millis(length), ..Episode::default() }
 }
 
-/// A duration as the facts of members have it.
+/// Converts a duration to the milliseconds that the members' facts use.
 pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }

@@ -6,13 +6,13 @@ use proto::reports::IntegrityFacts;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Equal,
-    /// At a compaction. Nothing is known of later changes, or of leases and users.
+    /// The keys were equal at a compaction. Nothing is known about later changes, leases or users.
     EqualKeys,
     /// With a phrase that says what differs.
     Differs(String),
 }
 
-/// The newest index decides at which both have comparable digests.
+/// Compares the digests at the newest index for which both members have comparable ones.
 pub(crate) fn by_digests(one: &IntegrityFacts, other: &IntegrityFacts) -> Option<Outcome> {
     let recent_index = one.recent_index.max(other.recent_index);
     one.digests.iter().find_map(|digest| {
@@ -53,7 +53,7 @@ fn span(hash: &CompactionHash) -> (i64, i64) {
     (hash.previous_revision, hash.revision)
 }
 
-/// The newest compaction decides that both have begun at the same revision.
+/// Compares the hashes of the newest compaction that both members began at the same revision.
 pub(crate) fn by_hashes(hashes: &[CompactionHash], one: u64, other: u64) -> Option<Outcome> {
     let of = |id: u64| hashes.iter().filter(move |hash| hash.member_id == id);
     let pairs = of(one).filter_map(|hash| Some((hash, of(other).find(|found| span(found) == span(hash))?)));

@@ -1,4 +1,4 @@
-//! Remembers the comparisons of all pairs of members, and says who is wrong.
+//! Remembers the comparisons of all pairs of members, and decides which members have wrong data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use proto::reports::IntegrityFacts;
 
 use crate::compare::{Outcome, by_digests, by_hashes};
 
-/// Members that were equal longer ago count as not compared. A difference counts until they are equal.
+/// How long the result "equal" stays valid. A difference stays valid until the members are found equal.
 const EQUAL_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub struct Judge {
     /// By the lower and the higher ID.
     pairs: BTreeMap<(u64, u64), Compared>,
-    /// Of the last verdict. Silence of the minority or of the majority does not overturn it.
+    /// The members that the last verdict outvoted. The verdict stands if members of either side fall silent.
     outvoted_ids: Vec<u64>,
     is_overruled: bool,
 }
@@ -23,7 +23,8 @@ pub struct Judge {
 struct Compared {
     outcome: Outcome,
     at: Duration,
-    /// A difference counts from its second sighting. The first may have caught a member while it joins or is replaced.
+    /// A difference is confirmed when it is seen for the second time. The first time, a member may have been joining or
+    /// replacing its data.
     is_confirmed: bool,
     /// Such a result holds only while a member has the hashes. A snapshot removes them with the data that they describe.
     is_by_hashes: bool,
@@ -46,7 +47,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Makes it a part of what the member knows about itself.
+    /// Stores the verdict in the member's own facts.
     pub fn store_in(self, own: &mut IntegrityFacts) {
         own.verdict_lost &= self.equal_ids.is_empty() && self.differing_ids.is_empty();
         own.equal_ids = self.equal_ids;
@@ -60,7 +61,7 @@ impl Verdict {
 }
 
 impl Judge {
-    /// Goes on from [`crate::lasting_facts`] of an earlier process.
+    /// Continues from the [`crate::lasting_facts`] that an earlier process saved.
     pub fn resume(own: &IntegrityFacts) -> Judge {
         let differing = |other: &u64| {
             let outcome = Outcome::Differs(own.difference.clone());
@@ -95,7 +96,8 @@ impl Judge {
     ) -> Verdict {
         let opponents: Vec<&IntegrityFacts> = facts.iter().filter(|other| self.differ(own_id, other.id)).collect();
         self.compare_all(members, facts, now);
-        // The member has got the data of a verified opponent, so what silent members differed from is gone.
+        // This member now has the data of a verified member that it differed from, so its differences from silent
+        // members are obsolete.
         if opponents.iter().any(|other| other.verified && self.outcome(own_id, other.id) == Some(&Outcome::Equal)) {
             self.pairs.retain(|(low, high), pair| pair.at == now || ![*low, *high].contains(&own_id));
         }
@@ -177,7 +179,7 @@ impl Judge {
         self.pairs.get(&pair(one, other)).filter(|pair| pair.is_confirmed)
     }
 
-    /// Like `differ`, but also after only one sighting.
+    /// Like `differ`, but also true for a difference that was seen only once.
     pub(crate) fn suspects(&self, one: u64, other: u64) -> bool {
         self.pairs.get(&pair(one, other)).is_some_and(|pair| matches!(pair.outcome, Outcome::Differs(_)))
     }
@@ -240,9 +242,11 @@ impl Round<'_> {
         self.is_majority(|other| self.agree(id, other))
     }
 
-    /// Unverified members of Quorate don't help to outvote a verified one: they may all be copies of one damaged database,
-    /// also of that of a member of etcd. An unverified voter that is alone doesn't outvote a learner either. A silent
-    /// member may be verified, so numbers count against it only if they did while it answered.
+    /// Whether the other members outvote this one.
+    ///
+    /// Unverified Quorate members don't count against a verified one, because they may all be copies of one damaged
+    /// database, possibly that of an etcd member. A single unverified voter doesn't outvote a learner either. A silent
+    /// member may be verified, so a majority counts against it only if it already did while the member answered.
     fn is_outvoted(&self, id: u64) -> bool {
         let has_several_voters = self.members.iter().filter(|member| !member.is_learner).count() > 1;
         let has_answered = self.has_facts(id) || self.ids_without_facts.contains(&id);

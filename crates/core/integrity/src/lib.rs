@@ -1,5 +1,5 @@
-//! Whose data is wrong, and who repairs itself from whom: pure functions of what the members say about themselves.
-//! docs/design.md has the reasoning.
+//! Decides which member's data is wrong, and which member repairs itself from which. These are pure functions of what
+//! the members report about themselves. The README of this crate has the reasoning.
 
 mod compare;
 mod judge;
@@ -36,8 +36,9 @@ pub fn may_differ(facts: &IntegrityFacts) -> bool {
     is_outvoted(facts) || facts.disputed || facts.verdict_lost
 }
 
-/// What a member must still know after a restart, when it may be unable to compare itself with those that it differs from.
-/// Otherwise the wrong side could overwrite the other one with raft's snapshots.
+/// The facts that a member must remember across a restart. After the restart, it may be unable to reach the members
+/// that it differs from. Without these facts, the side with the wrong data could overwrite the other side through
+/// raft's snapshots.
 pub fn lasting_facts(facts: &IntegrityFacts) -> Option<IntegrityFacts> {
     (is_outvoted(facts) || facts.disputed).then(|| IntegrityFacts {
         id: facts.id,
@@ -55,7 +56,7 @@ pub fn is_fit(facts: &IntegrityFacts) -> bool {
     is_undamaged(facts) && !is_refuted(facts)
 }
 
-/// Stands in for a member that answers no survey because it can't open its database.
+/// Placeholder facts for a member that can't answer because it can't open its database.
 pub fn facts_of_unopened(id: u64) -> IntegrityFacts {
     IntegrityFacts { id, damage: "the database can't be opened".to_owned(), ..IntegrityFacts::default() }
 }

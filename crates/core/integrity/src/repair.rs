@@ -1,4 +1,4 @@
-//! Whether a member may replace its data now, and with whose.
+//! Decides whether a member may replace its data now, and from which member (the *donor*).
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use crate::{applied_index, is_fit};
 
 /// The time for which a repair counts as recent.
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
-/// A member keeps this many replaced databases. So its own repairs never delete one of the last day.
+/// The most repairs that a member starts by itself in a day. It keeps this many replaced databases, so these repairs
+/// never delete one from the last day.
 pub const REPAIRS_PER_DAY_MAX: usize = 2;
 
 /// Why a member does not repair itself.
@@ -44,7 +45,7 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// Whether it may go away without an operator.
+    /// Whether the obstacle may disappear without an operator's help.
     pub fn is_transient(&self) -> bool {
         matches!(self, Obstacle::NoDonor | Obstacle::NoSoundMajority | Obstacle::LogInDoubt | Obstacle::Waits(_))
     }
@@ -54,9 +55,9 @@ impl Obstacle {
 pub struct Situation<'a> {
     pub own: &'a IntegrityFacts,
     pub members: &'a [Member],
-    /// Of the other members that have answered with facts.
+    /// The facts of the other members that have sent some.
     pub others: &'a [IntegrityFacts],
-    /// The other members that have answered without: they run etcd, or an earlier release.
+    /// The other members that have answered without facts, because they run etcd or an earlier release.
     pub ids_without_facts: &'a [u64],
 }
 
@@ -81,7 +82,7 @@ impl Situation<'_> {
         donors.max_by_key(|donor| applied_index(donor)).map(|donor| donor.id).ok_or(Obstacle::NoDonor)
     }
 
-    /// The donor for a damaged member that acts by itself. Of several such members, the one with the lowest ID begins.
+    /// The donor for an automatic repair. If several members are damaged, the one with the lowest ID goes first.
     pub fn automatic_donor(&self, is_enabled: bool) -> Result<u64, Obstacle> {
         let donor = self.donor();
         if donor != Err(Obstacle::Alone) {
@@ -114,7 +115,7 @@ impl Situation<'_> {
         (is_log_whole || self.has_other_majority()).then_some(()).ok_or(Obstacle::LogInDoubt)
     }
 
-    /// Whether the cluster goes on without this member, so that an operator can end a pause.
+    /// Whether the cluster works without this member, so that an operator can end a pause.
     pub fn has_other_majority(&self) -> bool {
         self.have_majority(|facts| facts.lost_directory.is_empty())
     }
@@ -147,7 +148,7 @@ impl Situation<'_> {
         }
     }
 
-    /// Whether enough other voters have answered, and `count` if they have facts.
+    /// Whether enough other voters have answered. A voter with facts is counted only if `counts` returns true for them.
     fn have_majority(&self, counts: impl Fn(&IntegrityFacts) -> bool) -> bool {
         let voters = || self.members.iter().filter(|member| !member.is_learner);
         let is_counted = |id: u64| {

@@ -1,5 +1,5 @@
-//! Whose snapshots may replace a verified database. Raft lets any leader send one, and it may not know yet that its data
-//! is wrong. A member of etcd never learns it.
+//! Decides which members' snapshots may replace a verified database. Raft lets any leader send a snapshot, but the
+//! leader may not know yet that its data is wrong. A leader that runs etcd never learns that.
 
 use std::time::Duration;
 
@@ -8,14 +8,16 @@ use proto::reports::IntegrityFacts;
 use crate::repair::Situation;
 use crate::{Judge, is_fit, is_outvoted, may_differ};
 
-/// Nobody is distrusted or uncompared if the member has no verified database to lose.
+/// The other members, by how far their snapshots are trusted. `distrusted` and `uncompared` are empty if this member
+/// has no verified database to lose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Senders {
-    /// They differ from a verified member. One sighting counts, because raft repeats a snapshot that is refused.
+    /// Members that differ from a verified member. Seeing the difference once is enough, because raft resends a refused
+    /// snapshot.
     pub distrusted: Vec<u64>,
-    /// They are unverified, and a verified member answers that they could not be compared with yet.
+    /// Unverified members that have not been compared yet with a verified member that answers.
     pub uncompared: Vec<u64>,
-    /// They are verified, or have just been equal to a verified member.
+    /// Members that are verified, or were just found equal to a verified member.
     pub confirmed: Vec<u64>,
 }
 

@@ -1,10 +1,11 @@
-//! Keeps data that a member gives up, in directories at the top of its data directory.
+//! Keeps data that a member discards, in directories at the top of its data directory.
 //!
-//! A copy is either a *precaution*, or it may hold the only newest data. Precautions give way to newer copies and to a lack
-//! of space. Only an operator deletes the others, so a member that has [`KEPT_MAX`] of them gives up no more data.
+//! There are two kinds of copies. A *precaution* is deleted automatically to make room for newer copies, or if the disk
+//! is short of space. The other kind may be the only copy of the newest data, so only an operator deletes it. A member
+//! that has [`KEPT_MAX`] such copies refuses to discard more data.
 //!
-//! `member`, `snap` and the log may each be on another file system. So files are handled one by one, and those that can't be
-//! linked or renamed are copied.
+//! `member`, `snap` and the log may each be on a different file system. So files are handled one by one, and are copied
+//! if they can't be linked or renamed.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -16,9 +17,10 @@ use crate::layout::{self, Name, Owner, Parent};
 use crate::member::{DIR_MODE, create_dir_durably, parent};
 use crate::{MemberDir, SEGMENT_BYTES};
 
-/// The most copies that may hold the only newest data.
+/// The maximum number of copies that only an operator may delete.
 pub const KEPT_MAX: usize = 10;
-/// For this time, the directory of a repair stays even without its files, because repairs are counted by their directories.
+/// The directory of a repair stays for this long, even after its files are deleted, because repairs are counted by
+/// their directories.
 pub const REPAIR_MEMORY: Duration = Duration::from_secs(24 * 3600);
 /// The log must still be able to begin new segments.
 const LOG_RESERVE_BYTES: u64 = 2 * SEGMENT_BYTES;
@@ -67,12 +69,12 @@ impl Kept {
 }
 
 impl MemberDir {
-    /// The oldest first. A directory that can't be listed has none.
+    /// The copies, oldest first. Empty if the data directory can't be listed.
     pub fn kept(&self, disk: &dyn Disk) -> Vec<Kept> {
         let parse = |name: &String| {
             let of = |reason: Reason| Some((reason, reason.name().number_in(name)?));
             let (reason, unix_secs) = Reason::ALL.into_iter().find_map(of)?;
-            // A higher number is no time, and the next name could not follow it.
+            // A higher number is not a valid time, and the next copy could not get a higher one.
             u32::try_from(unix_secs).is_ok().then(|| Kept { reason, unix_secs, path: self.data_dir().join(name) })
         };
         let mut kept: Vec<Kept> = disk.list(self.data_dir()).unwrap_or_default().iter().filter_map(parse).collect();
@@ -85,7 +87,7 @@ impl MemberDir {
         self.kept(disk).iter().filter(|kept| kept.reason == reason).map(|kept| kept.age(now_unix_secs)).collect()
     }
 
-    /// Fails if the member may give up no more data that could be the only newest.
+    /// Fails if the member already has the maximum number of copies that only an operator may delete.
     pub fn check_kept_bound(&self, disk: &dyn Disk) -> io::Result<()> {
         if self.kept(disk).iter().filter(|kept| !kept.reason.is_precaution()).count() < KEPT_MAX {
             return Ok(());
@@ -96,7 +98,8 @@ impl MemberDir {
         )))
     }
 
-    /// Durably creates the directory for another copy. Of the earlier precautions, only the newest stays beside a new one.
+    /// Durably creates the directory for another copy. If the new copy is a precaution, all earlier precautions except
+    /// the newest are deleted.
     pub fn begin_aside(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> io::Result<PathBuf> {
         if reason.is_precaution() {
             for old in self.precautions(disk).iter().rev().skip(1) {
@@ -167,7 +170,7 @@ impl MemberDir {
             deleted.push(old.path);
         }
         for old in self.kept(disk).iter().filter(|old| old.reason.is_precaution() && is_empty(disk, &old.path)) {
-            // Not at once, since a new directory is empty too.
+            // Wait before deleting it, because a directory that was just created is empty too.
             if old.age(now_unix_secs) >= REPAIR_MEMORY {
                 disk.remove_dir_all(&old.path)?;
             }
@@ -175,13 +178,13 @@ impl MemberDir {
         Ok(deleted)
     }
 
-    /// Those that still have files, the oldest first.
+    /// The precautions that still have files, oldest first.
     fn precautions(&self, disk: &dyn Disk) -> Vec<Kept> {
         self.kept(disk).into_iter().filter(|kept| kept.reason.is_precaution() && !is_empty(disk, &kept.path)).collect()
     }
 }
 
-/// Whether the file system of `dir` takes so many bytes, and still leaves room for the log.
+/// Whether the file system of `dir` has room for this many bytes, in addition to the reserve for the log.
 pub fn has_room(disk: &dyn Disk, dir: &Path, bytes: u64) -> bool {
     disk.free_bytes(dir).is_none_or(|free| free >= bytes.saturating_add(LOG_RESERVE_BYTES))
 }
@@ -190,7 +193,7 @@ fn is_empty(disk: &dyn Disk, dir: &Path) -> bool {
     disk.list(dir).is_ok_and(|names| names.is_empty())
 }
 
-/// Another thread may be deleting the same directory.
+/// Deletes a copy. It tolerates another thread that deletes the same directory.
 fn delete_old_copy(disk: &dyn Disk, old: &Kept, now_unix_secs: u64) -> io::Result<()> {
     let removed = if old.reason == Reason::Replaced && old.age(now_unix_secs) < REPAIR_MEMORY {
         disk.list(&old.path).and_then(|names| names.iter().try_for_each(|name| remove(disk, &old.path.join(name))))

@@ -1,4 +1,8 @@
-//! Collects the records of a log into its entries and its hard state, and checks that they fit together.
+//! Turns the records of a write-ahead log into its entries and its hard state, and checks that the records are
+//! consistent.
+//!
+//! A log only grows, so an entry with an index that was seen before replaces that entry and all later ones. The last
+//! hard state wins. To save memory, the data of old entries can be dropped while reading: see [`Thinning`].
 
 use std::path::{Path, PathBuf};
 
@@ -19,26 +23,30 @@ pub struct Contents {
     pub identity: Metadata,
     /// The last hard state in the log.
     pub hard_state: HardState,
-    /// Without gaps, from the snapshot's index + 1 on.
+    /// Consecutive entries, starting at the snapshot's index + 1.
     pub entries: Vec<Entry>,
-    /// So many of the first entries have been subject to [`Thinning`], and may lack their data.
+    /// The number of leading entries whose data may have been dropped (see [`Thinning`]).
     pub thinned: usize,
-    /// Whether the record of the requested snapshot exists. etcd's server does not check it, its tools do.
+    /// Whether the log has the record of the requested snapshot. etcd's tools require this record, but its server does
+    /// not.
     pub snapshot_found: bool,
-    /// Unknown file names in the directory, which deserve a warning.
+    /// The names of unknown files in the log's directory. The caller should warn about them.
     pub ignored_names: Vec<String>,
-    /// The position of an incomplete record, if it ended the read. Always `None` after opening for appending.
+    /// The file and offset of an incomplete record, if the read stopped at one. Always `None` if the log was opened for
+    /// appending.
     pub torn_at: Option<(PathBuf, u64)>,
-    /// Damage that the database makes up for. The entries that it has cost are among the thinned ones.
+    /// Damage that was skipped because the database already has the affected entries. The lost entries count as
+    /// thinned.
     pub skipped: Option<SkippedDamage>,
 }
 
-/// Bounds the memory for a long log: its oldest entries lose the data that the reader does not need.
+/// Limits the memory that reading a long log takes. The oldest entries keep their index and term, but their data is
+/// dropped unless `needs_data` says that the caller needs it.
 #[derive(Clone, Copy, Debug)]
 pub struct Thinning {
-    /// The last entry that the database has. Later entries stay whole, and must not be damaged.
+    /// The last entry that the database has applied. Later entries keep their data, and must not be damaged.
     pub index_max: u64,
-    /// The newest entries stay whole too, up to this size.
+    /// The newest entries also keep their data, up to this total size.
     pub kept_bytes: usize,
     pub needs_data: fn(&Entry) -> bool,
 }
@@ -55,7 +63,7 @@ pub(crate) struct Collector<'a> {
     /// The index of the last entry read.
     pub(crate) last_entry: u64,
     thinning: Thinning,
-    /// Of the entries after the thinned ones.
+    /// The total size of the data of the entries that are not thinned.
     whole_bytes: usize,
 }
 
@@ -64,7 +72,7 @@ impl<'a> Collector<'a> {
         Collector { at, metadata: None, contents: Contents::default(), last_entry: 0, thinning, whole_bytes: 0 }
     }
 
-    /// Reads to the end of the log. After an error, `contents` has everything before it.
+    /// Reads to the end of the log. If it fails, `contents` holds everything before the error.
     pub(crate) fn run(&mut self, reader: &mut Reader<'_>) -> Result<(), WalError> {
         self.read_to_end(reader)?;
         if self.metadata.is_none() {
@@ -144,7 +152,7 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
-    /// The index of the last collected entry, or else of the snapshot.
+    /// The index of the last collected entry, or the snapshot's index if there are no entries.
     pub(crate) fn last_index(&self) -> u64 {
         self.at.index + self.contents.entries.len() as u64
     }
@@ -210,7 +218,7 @@ impl<'a> Collector<'a> {
     }
 }
 
-/// Why a record with a valid checksum is invalid.
+/// Why a record is invalid although its checksum is correct.
 pub(crate) enum RecordError {
     Unreadable(prost::DecodeError),
     Invalid(String),

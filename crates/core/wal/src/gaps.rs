@@ -1,8 +1,8 @@
-//! Reads on behind damaged records.
+//! Continues reading after damaged records.
 //!
-//! Each record has the checksum of the log up to its end, so its successor can be checked without anything before it.
-//! A *gap* reaches from a damaged record to the next one that passes this check. [`crate::skip`] decides whether a log
-//! can do without a gap.
+//! Each record has the checksum of the log up to its end, so the next record can be checked without any earlier ones. A
+//! *gap* extends from a damaged record to the next record that passes this check. [`crate::skip`] decides whether a log
+//! is usable despite a gap.
 
 use bytes::Bytes;
 use prost::Message;
@@ -26,7 +26,7 @@ pub(crate) enum Item {
 }
 
 pub(crate) struct Gap {
-    /// What a strict reader has found at its beginning.
+    /// The error that a strict reader found at the start of the gap.
     pub(crate) damage: WalError,
     pub(crate) bytes: Bytes,
     /// Whether the next record continues the checksum of the damaged one, so that no other lies between them.
@@ -40,7 +40,8 @@ pub(crate) struct Resumption {
     pub(crate) is_one_record: bool,
 }
 
-/// Fails for damage that no intact record follows, such as a torn tail, and for segments that do not belong together.
+/// A reader that skips gaps. It fails if no intact record follows the damage, as with a torn tail, or if the segments
+/// do not belong together.
 pub(crate) struct GapReader<'a> {
     /// The current one and those after it.
     segments: &'a [Segment],
@@ -76,9 +77,10 @@ impl<'a> GapReader<'a> {
         Ok(None)
     }
 
-    /// Like [`GapReader::next`], but takes what may be an interrupted write for the end of the log, as a strict reader does.
+    /// Like [`GapReader::next`], but treats a possibly interrupted write as the end of the log, as a strict reader
+    /// does.
     pub(crate) fn next_until_tear(&mut self) -> Result<Option<Item>, WalError> {
-        // A segment has its first records before it has its name.
+        // A segment gets its name only after its first records are written.
         if self.segments.len() > 1 || self.reader.offset() <= FRAME_BYTES_MIN {
             return self.next();
         }
@@ -88,7 +90,8 @@ impl<'a> GapReader<'a> {
         }
     }
 
-    /// Whether the reader has failed at the head of a segment although that is intact. It then continues another log.
+    /// Whether the reader has failed at the head of a segment although the head is intact. Such a segment belongs to
+    /// another log.
     fn is_at_foreign_head(&mut self) -> Result<bool, WalError> {
         if self.reader.offset() > 0 {
             return Ok(false);
@@ -113,7 +116,8 @@ impl<'a> GapReader<'a> {
         if let Some(next) = resumption(&content, offset, crc) {
             self.reader = Reader::resume(&self.segments[..1], next.offset as u64, next.crc)?;
             let bytes = Bytes::copy_from_slice(&content[offset..next.offset]);
-            // The first record ties a segment to the one before it. Without it, that one may lack any number of records.
+            // The first record links a segment to the previous one. If it is damaged, any number of records may be
+            // missing from the previous segment.
             return Ok(Gap { damage, bytes, is_one_record: next.is_one_record && offset > 0 });
         }
         if self.segments.len() == 1 {
@@ -185,7 +189,8 @@ fn continues(record: &walpb::Record, crc: u32) -> bool {
     !record.data.is_empty() && record.crc == crc32c::crc32c_append(crc, &record.data)
 }
 
-/// What the checksum after a damaged record may be: the stored one, or that of its data, wherever they begin.
+/// The possible values of the running checksum after a damaged record: the stored one, or the checksum of its data for
+/// each offset at which the data may begin.
 fn possible_checksums(segment: &[u8], damaged: usize, crc: u32) -> Vec<u32> {
     let rest = segment.get(damaged + WORD_BYTES..).unwrap_or_default();
     let record = length_at(segment, damaged).and_then(|length| rest.get(..usize::try_from(length).ok()?));

@@ -1,7 +1,8 @@
 //! All names in a data directory. The list in `docs/compatibility/data-directory.md` is made from this table.
 //!
-//! etcd's files are the truth, and Quorate's own files only describe them. People's scripts copy, swap and delete `snap` and
-//! `wal`, and leave the rest behind. So each of Quorate's files must tell whether it still belongs to the files beside it.
+//! etcd's files are authoritative, and Quorate's own files only describe them. Operators' scripts copy, swap and delete
+//! `snap` and `wal`, and leave the other files behind. So it must be possible to tell whether each of Quorate's files
+//! still belongs to the files beside it.
 
 /// The directory that has a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub struct Name {
 }
 
 impl Name {
-    /// Also accepts the temporary twin through which a file is replaced.
+    /// Also accepts the name of the temporary file through which this file is replaced.
     pub fn matches(&self, found: &str) -> bool {
         match self.text.split_once('*') {
             Some((start, end)) => found.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),

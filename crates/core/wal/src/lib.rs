@@ -7,11 +7,11 @@
 //! - [`Wal`] appends: [`Wal::create`], [`Wal::open`], [`Wal::save`] and [`Wal::sync`] (separate, so that one sync can
 //!   cover many saves), [`Wal::save_snapshot`], [`Wal::release_to`].
 //! - [`read_all`], [`verify`] and [`valid_snapshot_records`] read without locks; [`repair`] truncates a torn tail.
-//! - A read skips damage that the snapshot or the database makes up for ([`SkippedDamage`]).
+//! - A read skips damage if the snapshot or the database has the affected entries ([`SkippedDamage`]).
 //! - [`Tail`] follows the committed entries of a log that is being written.
 //! - [`LogStart`] is the snapshot after which a log is read, and [`LogScrub`] checks all segments.
 //! - [`SnapFiles`] manages the `.snap` files, [`MemberDir`] the paths of a member and the purging of old files.
-//! - [`layout`] has all names in a data directory, and [`aside`] keeps data that a member gives up.
+//! - [`layout`] has all names in a data directory, and [`aside`] keeps data that a member discards.
 
 pub mod aside;
 mod collect;

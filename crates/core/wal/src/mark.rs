@@ -1,4 +1,4 @@
-//! Small files beside the log that say something about it, and can tell when the log has been replaced.
+//! Marks: small files that record a fact about the log, and that can detect whether the log has been replaced.
 
 use std::io;
 use std::path::Path;
@@ -11,24 +11,26 @@ use crate::{MemberDir, layout, names};
 
 /// The index, and a CRC-32C of it and of the IDs of the log.
 const INDEX_BYTES: usize = 12;
-/// So many of the newest segments are listed after it. If more are lost, the database is ahead of the log.
+/// The number of newest segments that the mark lists after the index. If more segments are lost, the database is ahead
+/// of the log, which reveals the loss.
 const SEGMENTS_MAX: usize = 8;
 const FILE_ID_BYTES: usize = 16;
 
-/// Says up to which committed entry the log has been synced.
+/// Records up to which committed entry the log has been synced.
 ///
-/// The log alone can't tell a write that a power failure has interrupted from synced records that were damaged later. Both
-/// look like its end. The mark is written after a sync and is not synced itself, so it may be behind, but never ahead.
+/// In the log alone, a write that a power failure interrupted looks the same as synced records that were damaged later:
+/// both look like the end of the log. The mark tells them apart. It is written after a sync and is not synced itself,
+/// so it may be behind, but never ahead.
 ///
-/// By its content, an older copy of a log can't be told from a log that has lost its end either. So the mark lists the files
-/// of the segments, and counts only while the last segment is one of these files.
+/// An older copy of a log also looks the same as a log that has lost its end. So the mark lists the files of the
+/// segments, and is valid only while the last segment is one of these files.
 pub struct CommitMark {
     disk: Arc<dyn Disk>,
     dir: MemberDir,
-    /// `None` if it can't be written. That only costs the check.
+    /// `None` if the file can't be written. The member then works without this check.
     file: Option<Arc<dyn File>>,
     identity: Metadata,
-    /// What it said at the start. After a power failure, that may be more than the log's own commit index.
+    /// The index in the mark at the start. After a power failure, it may be higher than the log's own commit index.
     index_min: u64,
 }
 
@@ -56,7 +58,8 @@ impl CommitMark {
         CommitMark::read_for_any_files(disk, dir, identity).is_some()
     }
 
-    /// Begins with at least `commit`. A mark beyond `last_index` is left by a log that is gone, so it must not come back.
+    /// Opens the mark with an index of at least `commit`. An existing mark beyond `last_index` belongs to a log that is
+    /// gone, and is discarded.
     pub fn open(disk: Arc<dyn Disk>, dir: MemberDir, identity: Metadata, commit: u64, last_index: u64) -> CommitMark {
         let path = dir.path(layout::COMMIT_MARK);
         let earlier = CommitMark::read(disk.as_ref(), &dir, identity).unwrap_or(0);
@@ -81,7 +84,7 @@ impl CommitMark {
         self.file.iter().for_each(|file| file.start_write_back());
     }
 
-    /// Must follow the beginning of a segment. Until then, the mark does not count.
+    /// Call this after a new segment has begun. Until then, the mark is not valid.
     pub fn list_segments(&self) {
         let list = segment_list(self.disk.as_ref(), &self.dir);
         let _stays_behind = self.file.as_ref().map(|file| file.write_all_at(INDEX_BYTES as u64, &list));
@@ -103,7 +106,7 @@ fn segment_list(disk: &dyn Disk, dir: &MemberDir) -> Vec<u8> {
     list
 }
 
-/// The newest first. What can't be listed only costs the check.
+/// The newest segments, newest first. If they can't be listed, the member works without this check.
 fn newest_segments(disk: &dyn Disk, dir: &MemberDir) -> impl Iterator<Item = Vec<u8>> {
     let (segments, _) = names::list(disk, dir.wal()).unwrap_or_default();
     let ids = segments.into_iter().rev().map_while(|name| disk.file_id(&dir.wal().join(name.file_name())).ok());
@@ -138,7 +141,8 @@ impl LogSpan {
         disk.sync_dir(&crate::member::parent(path))
     }
 
-    /// Whether the mark at this path is about another log. One that is damaged, or empty as in Quorate 0.2.0, is no proof of that.
+    /// Whether the mark at this path belongs to another log. A damaged mark, or an empty one as in Quorate 0.2.0, does
+    /// not prove that.
     pub fn is_stale(disk: &dyn Disk, path: &Path, identity: Metadata, last_index: u64) -> bool {
         let text = read_small(disk, path).ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
         let numbers: Vec<u64> = text.split_whitespace().map_while(|word| word.parse().ok()).collect();

@@ -202,7 +202,8 @@ impl MemberDir {
         if !removed.is_empty() {
             disk.sync_dir(&self.wal_dir).context("sync", &self.wal_dir)?;
         } else if let [oldest, next, ..] = &paths[..] {
-            // The log releases its segments from the oldest on, possibly right now: hence this order.
+            // The log releases its segments oldest first, and may be doing so right now. That is why the locks are
+            // tested in this order.
             if count > 0 && try_lock(disk, next)?.is_some() && try_lock(disk, oldest)?.is_none() {
                 return Err(WalError::Locked { file: oldest.clone() });
             }

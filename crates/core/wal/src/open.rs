@@ -80,7 +80,7 @@ pub(crate) fn read_segments<'a>(
     if is_damaged || lacks_snapshot || lacks_entries {
         match skip::read(segments, at, thinning, metadata(disk, dir).as_ref())? {
             Attempt::Read(reading) => return Ok(*reading),
-            // The record of the snapshot may lie behind a hole, which must then not count as the end.
+            // The snapshot's record may come after a hole. In that case the hole is not the end of the log.
             Attempt::Refused(damage) if lacks_snapshot => {
                 let (file, offset) = damage.position().unwrap_or_default();
                 return Err(WalError::Corrupt { file, offset, reason: "later records follow a hole".into() });
@@ -221,7 +221,7 @@ pub(crate) fn snapshot_records_from(disk: &dyn Disk, dir: &Path, index: u64) -> 
     let segments = open_for_reading(disk, dir, names::from_index(run, index).unwrap_or(run))?;
     let damage = match snapshot_records_in(&segments) {
         Err(error) if error.is_damage() => error,
-        // Without any record no start is possible, so it can't be wrong to look behind a hole.
+        // Without a snapshot record no start is possible, so there is nothing to lose by looking past a hole.
         Ok(records) if records.is_empty() => return Ok(snapshot_records_around_gaps(&segments).unwrap_or(records)),
         outcome => return outcome,
     };
@@ -231,7 +231,8 @@ pub(crate) fn snapshot_records_from(disk: &dyn Disk, dir: &Path, index: u64) -> 
     records.or_else(|| snapshot_records_around_gaps(&segments)).ok_or(damage)
 }
 
-/// `None` unless there are any, and the log ends with intact records or a torn tail. The read from one of them judges the gaps.
+/// The snapshot records of a log with gaps. `None` if there are none, or if the log ends neither with intact records
+/// nor with a torn tail. The read that starts from such a record decides whether the gaps are acceptable.
 fn snapshot_records_around_gaps(segments: &[Segment]) -> Option<Vec<walpb::Snapshot>> {
     let mut reader = GapReader::new(segments).ok()?;
     let mut snapshots = Vec::new();

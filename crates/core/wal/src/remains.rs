@@ -1,7 +1,7 @@
-//! Collects every intact entry of a damaged log, for a recovery that has nothing better.
+//! Collects every intact entry of a damaged log, as a last resort for recovery.
 //!
-//! Each record has the checksum of the log up to its end. So a record is intact if it continues the checksum that the record
-//! before it claims, even if that one is damaged.
+//! Each record has the checksum of the log up to its end. So a record is intact if it continues the checksum stored in
+//! the previous record, even if that record is damaged.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,7 +42,7 @@ impl Remains {
     }
 
     fn add_segment(&mut self, bytes: &[u8]) {
-        // After a damaged record, the checksum that it claims counts, and so does the one that its data gives.
+        // After a damaged record, two checksums are accepted: the stored one, and the one computed from its data.
         let (mut offset, mut crcs) = (0, [0; 2]);
         while offset < bytes.len() {
             let Some((record, end)) = frame_at(bytes, offset) else {
@@ -52,7 +52,7 @@ impl Remains {
             let computed = crcs.map(|crc| crc32c::crc32c_append(crc, &record.data));
             let is_intact = computed.contains(&record.crc);
             crcs = [record.crc, if is_intact { record.crc } else { computed[0] }];
-            // The length of a damaged record is only believed if another record follows there.
+            // Trust the length of a damaged record only if another record begins where it ends.
             offset = if is_intact || frame_at(bytes, end).is_some() { end } else { offset + WORD_BYTES };
             if is_intact {
                 self.add(record);

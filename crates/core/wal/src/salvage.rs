@@ -22,7 +22,7 @@ struct Position {
     crc: u32,
 }
 
-/// The entries after the committed entry `after`. `None` unless the records behind the last damage have them all.
+/// The entries after the committed entry `after`. `None` unless all of them are in the records after the last damage.
 pub fn read_after_damage(disk: &dyn Disk, dir: &Path, after: &walpb::Snapshot) -> Result<Option<Contents>, WalError> {
     let (all, _) = names::list(disk, dir)?;
     let run = names::newest_run(&all);

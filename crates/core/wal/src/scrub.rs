@@ -24,7 +24,7 @@ pub struct LogDamage {
 }
 
 impl LogDamage {
-    /// Whether a start from the snapshot at this index would meet it.
+    /// Whether a start from the snapshot at this index would read the damaged segment.
     pub fn is_needed(&self, snapshot_index: u64) -> bool {
         self.obsolete_from.is_none_or(|index| snapshot_index < index)
     }
@@ -73,11 +73,11 @@ impl LogScrub {
             // The earlier ones have been purged.
             self.enter(name, 0);
         }
-        // A second attempt tells damage from a record that was being written.
+        // A second attempt distinguishes damage from a record that was still being written.
         let outcome = self.read(name, bytes, next.is_some()).or_else(|_| self.read(name, bytes, next.is_some()));
         let is_sound = match outcome {
             Ok(true) => return Ok(true),
-            // A segment has its first records before it has its name.
+            // A segment gets its name only after its first records are written.
             Ok(false) if self.offset == 0 => {
                 self.report(format!("{} has no records", name.file_name()), next);
                 false

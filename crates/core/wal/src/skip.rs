@@ -1,6 +1,7 @@
-//! Reads a log whose damage lies in entries that the database has.
+//! Reads a log whose damage affects only entries that the database already has.
 //!
-//! No damaged byte is believed, so a gap may have held any records. A log can do without it under three conditions:
+//! No damaged byte is trusted, so a gap may have held any records. The log is usable despite a gap if these three
+//! conditions hold:
 //!
 //! - An intact hard state follows. It replaces each term and vote that the gap may have held.
 //! - An intact entry follows, which replaces all from its index on. So the gap only puts earlier entries in doubt, and
@@ -29,21 +30,21 @@ pub struct SkippedDamage {
     /// Where the first gap begins.
     pub file: PathBuf,
     pub offset: u64,
-    /// The index of the last entry after the snapshot that is unknown, or 0. An empty entry stands in for each unknown
-    /// one. Its term may be too low.
+    /// The index of the last unknown entry after the snapshot, or 0. Each unknown entry is replaced by an empty one,
+    /// whose term may be too low.
     pub lost_index: u64,
     /// The damaged bytes, and the data of the intact entries that they may have replaced.
     pub remains: Vec<Bytes>,
 }
 
 impl SkippedDamage {
-    /// The error for a reader that can't do without the lost entries, for this reason.
+    /// The error for a reader that needs the lost entries. `why` says why it needs them.
     pub fn refuse(&self, why: &str) -> WalError {
         WalError::Corrupt { file: self.file.clone(), offset: self.offset, reason: why.to_owned() }
     }
 }
 
-/// What has become of an attempt to skip damage.
+/// The result of an attempt to skip damage.
 pub(crate) enum Attempt<'a> {
     /// No intact record follows any damage.
     NoGap,
@@ -80,8 +81,8 @@ struct Skipper<'a> {
     last_index: u64,
 }
 
-/// [`Thinning::index_max`] is the last entry of the database. `metadata` is that of any segment, for the case that it is
-/// damaged in these. Fails only if the device does.
+/// [`Thinning::index_max`] is the last entry of the database. `metadata` may come from any segment, and is used if it
+/// is damaged in these segments. Fails only on an I/O error.
 pub(crate) fn read<'a>(
     segments: &'a [Segment],
     at: &'a walpb::Snapshot,
@@ -163,7 +164,7 @@ impl Skipper<'_> {
         Ok(())
     }
 
-    /// The last index of a log that ends here. `None` if that or the hard state would be in doubt.
+    /// The last index if the log ends here. `None` if that index or the hard state would be uncertain.
     fn certain_end(&self) -> Option<u64> {
         let commit = self.collector.contents.hard_state.commit;
         match &self.open {
@@ -240,7 +241,8 @@ impl Skipper<'_> {
         self.is_state_in_doubt = true;
     }
 
-    /// Lets empty entries stand in for the unknown ones up to `index`. Returns false if the gaps can't have held so many.
+    /// Appends empty entries in place of the unknown ones up to `index`. Returns false if the gaps are too small to
+    /// have held that many.
     fn fill(&mut self, gaps: &OpenGaps, index: u64) -> bool {
         if index.saturating_sub(self.collector.last_index()) > gaps.bytes / FRAME_BYTES_MIN {
             return false;

@@ -1,4 +1,4 @@
-//! The snapshot after which a log is read.
+//! Chooses the snapshot from which a log is read.
 //!
 //! A `.snap` file is preferred, because only it has the tree of the v2 API. But etcd 3.8 writes none and purges none, so
 //! the newest file can be far older than the log, or lie before a gap that a received snapshot has left. Then the newest
@@ -38,7 +38,8 @@ impl LogStart {
         Snapshot { data: self.json.clone(), metadata: Some(SnapshotMetadata { conf_state, index, term }) }
     }
 
-    /// Reads the log from here, or else from the newest of these records. Returns the start that has worked.
+    /// Reads the log from this start. If that fails, reads it from the newest of these records. Returns the start that
+    /// worked.
     pub fn read<T>(
         self,
         records: &[walpb::Snapshot],

@@ -1,4 +1,4 @@
-//! The failures of the writer: which one it has now, when to try again, and what to tell the operator.
+//! Tracks the writer's failures: the current one, when to retry, and what to report to the operator.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Health {
     failure: Option<Failure>,
-    /// Set while the archive's time is far ahead of the clock. The writer goes on meanwhile.
+    /// Set while the archive's time is far ahead of the clock. The writer keeps writing.
     clock_failure: Option<String>,
     /// Since the start of the process.
     pub failures: u64,
@@ -24,7 +24,7 @@ pub(super) struct Health {
 struct Failure {
     /// Of the last one.
     text: String,
-    /// One of them found that the archive is not this cluster's.
+    /// Whether one of the failures showed that the archive belongs to another cluster.
     is_refusal: bool,
 }
 
@@ -60,7 +60,8 @@ impl Health {
         }
     }
 
-    /// The archive's time never goes back, so one clock that was far ahead gives its time to all changes until then.
+    /// Checks whether the archive's time is ahead of the clock. The archive's time never decreases, so after one clock
+    /// was far ahead, all changes get that clock's time until the real time catches up.
     pub fn check_clock(&mut self, archive_time: Time, now: Now, notices: &mut Vec<Notice>) {
         let failure = (archive_time.since(now.wall) > CLOCK_LEAD_MAX).then(|| {
             format!(

@@ -40,7 +40,8 @@ pub(super) struct Loss {
 #[derive(Clone, Copy)]
 pub(super) enum Doubt {
     AuthorDiffers,
-    /// A member that differs is removed, and its successor can't learn why.
+    /// The snapshot's author was removed from the cluster. That happens to members whose data differs, and the next
+    /// writer can't learn the reason.
     AuthorRemoved,
 }
 
@@ -59,17 +60,18 @@ pub(super) struct KnownArchive {
     pub snapshot: Option<Manifest>,
     /// A check has found damage, so a snapshot is due whatever the age of the last one.
     pub is_damaged: bool,
-    /// With the number of the snapshot. It outlasts a repair of the author.
+    /// The number of the doubted snapshot, and the reason. The doubt remains after its author has been repaired.
     doubt: Option<(u64, Doubt)>,
-    /// This member's ID, and when it gave up data that differed. It is looked at once, because the clock may have gone back.
+    /// This member's ID, and the time when it discarded data that differed. It is checked only once, because the clock
+    /// may have been set back.
     pub repair: Option<(u64, Time)>,
     /// When a scheduled check last passed.
     pub verified: Time,
     /// When this member last read the end of the archive; `None` if it has to do so at once.
     pub refreshed_at: Option<Duration>,
-    /// The chain that was last seen whole, and its last piece then.
+    /// The chain that was last seen complete, and its last piece at that time.
     pub proved: Option<(u64, u64)>,
-    /// When this member last looked for a whole chain; `None` if it has to do so at once.
+    /// When this member last checked that the chain is complete; `None` if it must check immediately.
     pub proved_at: Option<Duration>,
     /// Until a chain is seen whole again.
     pub loss: Option<Loss>,
@@ -148,7 +150,8 @@ impl KnownArchive {
         (self.snapshot?.number == number).then_some(doubt)
     }
 
-    /// Whether a member that differs writes on after its own snapshot. It can't take a better one.
+    /// Whether the current writer is a member whose data differs and that took the newest snapshot. Such a member can't
+    /// take a better snapshot.
     pub fn is_held_by_differing_author(&self) -> bool {
         let author_id = self.snapshot.map(|snapshot| snapshot.author_id);
         matches!(self.doubt(), Some(Doubt::AuthorDiffers)) && self.head.piece().map(|head| head.writer_id) == author_id
@@ -169,7 +172,7 @@ impl KnownArchive {
         self.verified = self.verified.max(Time(head.map_or(0, |head| head.verified_us)));
     }
 
-    /// The store has no archive. The numbers go on, since its objects may come back.
+    /// Records that the store has no archive. The numbering continues, because the old objects may reappear.
     pub fn clear(&mut self) {
         (self.head, self.snapshot, self.proved) = (Head::Missing, None, None);
     }

@@ -3,9 +3,9 @@
 //! The writer reads entries from the member's log files, so it needs no queue, and the member never waits for it. If
 //! the log no longer reaches back to the end of the archive, a full snapshot starts a new chain of pieces.
 //!
-//! A member stands by until `takeover` makes it the writer. Then its `session` sends `pieces` of the log and parts of
-//! a `snapshot`, and runs the `expiry`, until another writer displaces it. Each member looks at the store
-//! for `proof` of what it reports.
+//! A member is on standby until the module `takeover` makes it the writer. Its `session` then uploads `pieces` of the
+//! log and parts of a `snapshot`, and deletes old objects (`expiry`), until another member takes over. Every member
+//! checks the store (`proof`) before it reports the archive as restorable.
 
 mod expiry;
 mod health;
@@ -39,9 +39,9 @@ use crate::time::Time;
 use crate::times::EarlierTimes;
 
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
-/// So that a store that loses everything does not get one snapshot after the other.
+/// The pause after a loss, so that a store that loses everything does not receive one snapshot after another.
 const LOSS_PAUSE: Duration = Duration::from_secs(2);
-/// An archive whose time is further ahead of a clock shows that one of two clocks is wrong.
+/// If the archive's time is further ahead of the clock than this, one of the two clocks is wrong.
 pub const CLOCK_LEAD_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub trait Member {
 /// What this member knows of a member, which may be itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberCondition {
-    /// Nothing is known against it.
+    /// No fault is known.
     Sound,
     /// Its data differs from that of other members, and is not known to be right.
     Differs,
@@ -95,7 +95,7 @@ pub struct Status {
     pub is_writing: bool,
     /// The end of the newest piece.
     pub end: Position,
-    /// Whether a full snapshot leads up to `end`, and this member has seen their chain whole in the store.
+    /// Whether a full snapshot leads up to `end`, and this member has seen the complete chain in the store.
     pub is_restorable: bool,
     pub snapshot: Option<Manifest>,
     /// When a scheduled check last passed.
@@ -105,7 +105,7 @@ pub struct Status {
     pub failures: u64,
     /// How often the store was found to lack objects.
     pub losses: u64,
-    /// When the last look for a whole chain began, by the monotonic clock.
+    /// When the last check of the chain began, by the monotonic clock.
     pub proved_at: Option<Duration>,
     /// The present failure.
     pub error: Option<String>,
@@ -137,7 +137,7 @@ pub struct Writer {
 enum Role {
     /// Another member writes, or none does yet.
     StandingBy {
-        /// Since when it is this member's turn, although the archive is ahead of it.
+        /// Since when this member has been waiting to take over because the archive is ahead of it.
         behind_since: Option<Duration>,
     },
     Writing(Box<Session>),
@@ -243,7 +243,7 @@ impl Writer {
         self.context.archive.is_damaged = true;
     }
 
-    /// Before its start, this member had data that differed until this time.
+    /// Records that this member was repaired at `time`, before its start, because its data differed.
     pub fn note_repair(&mut self, time: Time) {
         self.context.archive.repair = Some((self.context.options.member_id, time));
     }
@@ -281,7 +281,7 @@ impl Writer {
         }
     }
 
-    /// Stands by if the step has met another writer. Returns the pause after the step.
+    /// Returns to standby if the step has met another writer. Returns the pause after the step.
     fn conclude(&mut self, step: Step) -> Duration {
         match step {
             Step::Idle => return IDLE_PAUSE,
@@ -328,7 +328,7 @@ impl Context {
         member.condition_of(self.options.member_id) == MemberCondition::Sound
     }
 
-    /// A member that differs has the right log, but can't begin a chain.
+    /// A member whose data differs still has the right log, so it can continue a chain, but it can't begin one.
     fn can_write(&self, member: &dyn Member) -> bool {
         self.is_sound(member) || !self.archive.needs_snapshot()
     }

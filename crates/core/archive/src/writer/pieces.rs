@@ -15,11 +15,12 @@ use crate::format::{Change, Fingerprint, PieceHeader, Position};
 use crate::marks::{Mark, Marks};
 use crate::times::EarlierTimes;
 
-/// Marks that are copied at a time, so that the applier does not wait for their lock.
+/// The number of marks that are copied at a time. It is small so that the applier does not wait for their lock.
 const MARKS_AT_ONCE: usize = 256;
 /// What an entry adds to a piece besides its data, at most.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
-/// A log that cannot be read so many times in a row is damaged, not just being written or short of file descriptors.
+/// After this many failed reads in a row, the log counts as damaged. Fewer failures may come from a concurrent write or
+/// a lack of file descriptors.
 const FAILURES_MAX: u32 = 3;
 const IO_FAILURES_MAX: u32 = 300;
 
@@ -60,7 +61,8 @@ impl LogReader {
         Ok(tail.next_entry(applied.index, applied.term)?)
     }
 
-    /// Whether the log still has this entry of the archive. Fails if it has, or had, another one at that index.
+    /// Whether the log still has this entry of the archive. Fails if the log has, or had, a different entry at that
+    /// index.
     pub fn has(&mut self, theirs: Fingerprint, applied: Mark) -> Result<bool> {
         if self.foreign != Some(theirs) {
             match self.entry(theirs.index, applied)? {

@@ -1,7 +1,8 @@
 //! Checks that the store still has the chain that leads to the end of the archive: the newest snapshot with its parts,
-//! and each piece after it. Listings show what is missing; the newest pieces are read to see that they belong together.
+//! and each piece after it. Listings reveal missing objects, and the newest pieces are read to check that they fit
+//! together.
 //!
-//! A member that finds a loss never uses the numbers of lost pieces again, since they may come back.
+//! A member that finds a loss never reuses the numbers of the lost pieces, because they may reappear.
 
 use super::known::{Head, Loss};
 use super::{Context, Notice, Now};
@@ -50,7 +51,7 @@ impl Context {
         }
         self.read_parts(snapshot)?;
         let mut pieces = self.objects.pieces_after(snapshot.number - 1)?;
-        // Another writer may have gone on since this member's last look.
+        // Another writer may have added pieces since this member last read the archive.
         pieces.retain(|(number, bytes)| *number <= self.archive.last_number && *bytes > 0);
         let mut listed = pieces.iter().map(|(number, _)| *number);
         if let Some(number) = (snapshot.number..=self.archive.last_number).find(|number| listed.next() != Some(*number))

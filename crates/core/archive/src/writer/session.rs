@@ -17,7 +17,7 @@ const PIECE_DELAY: Duration = Duration::from_secs(3);
 /// During an upload, an empty piece at this interval tells the other members that the writer is alive.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 
-/// What exists only from a takeover until the member stands by again.
+/// The state of a member while it is the writer, from its takeover until it returns to standby.
 pub(super) struct Session {
     /// The next piece is due even if it is empty.
     pub is_piece_required: bool,
@@ -47,7 +47,7 @@ enum Turn {
     Part,
 }
 
-/// An encoded piece. After a failure it may be in the store or not, so the same bytes are sent until that is known.
+/// An encoded piece. After a failed upload it is unknown whether the store has it, so each retry sends the same bytes.
 struct StagedPiece {
     header: PieceHeader,
     content: Bytes,
@@ -67,7 +67,7 @@ impl Session {
         Session { is_piece_required: true, staged: None, turn: Turn::Piece, upload: None, expired: VecDeque::new() }
     }
 
-    /// Goes on with what an earlier step could not finish; `None` if nothing is left of it.
+    /// Continues what an earlier step could not finish; `None` if there is nothing to continue.
     pub fn resume(&mut self, context: &mut Context, now: Now) -> Result<Option<Step>> {
         if self.upload.take_if(|upload| upload.has_stalled(now)).is_some() {
             return Err(Error::Stalled);

@@ -15,7 +15,8 @@ use crate::time::Time;
 /// A snapshot is given up if it has made no progress for this long.
 const STALL_MAX: Duration = Duration::from_secs(120);
 
-/// A snapshot on its way. It keeps the database from reusing pages, so it is given up if the store fails for long.
+/// A snapshot that is being uploaded. It keeps the database from reusing pages, so it is abandoned if the store keeps
+/// failing.
 pub(super) struct Upload {
     chunks: SnapshotChunks,
     /// The state in the snapshot.
@@ -48,7 +49,7 @@ impl ObjectKind {
 impl Upload {
     /// `None` if the member has no suitable snapshot yet.
     pub fn begin(context: &Context, member: &mut dyn Member, now: Now) -> Option<Upload> {
-        // The new snapshot would be in doubt at once, and call for the next one.
+        // A snapshot of this member would be doubted immediately, which would trigger another one.
         if !context.is_sound(member) {
             return None;
         }

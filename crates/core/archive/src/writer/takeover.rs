@@ -1,8 +1,8 @@
-//! Which member writes. The leader does; another member takes over if the archive falls behind, as it does under a
-//! leader that runs etcd, has no archive configured, or cannot reach the store.
+//! Decides which member writes the archive. Normally the leader does. Another member takes over if the archive falls
+//! behind, for example because the leader runs etcd, has no archive configured, or cannot reach the store.
 //!
-//! Members don't negotiate this. Pieces are numbered and never overwritten, so of two writers one loses the race for
-//! the next number and stands by. Both write committed entries only, so whichever wins is right.
+//! Members don't negotiate this. Pieces are numbered and never overwritten, so if two members write, one loses the race
+//! for the next number and returns to standby. Both write only committed entries, so it does not matter which one wins.
 
 use std::time::Duration;
 
@@ -15,19 +15,20 @@ use crate::marks::Mark;
 use crate::objects::intact;
 use crate::store::StoreError;
 
-/// A member that stands by looks at the archive when it has waited this long for its entries to appear there.
+/// A member on standby reads the archive once it has waited this long for its entries to appear there.
 const LOOK_AFTER: Duration = Duration::from_secs(4);
-/// The same while the present leader writes, which needs less supervision.
+/// The same wait if the current leader is the writer, which needs less supervision.
 const LOOK_AFTER_UNDER_LEADER: Duration = Duration::from_secs(12);
-/// It takes over if the archive has not grown for this long after that.
+/// The member then takes over if the archive does not grow for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// It also takes over if a necessary snapshot is missing and the archive has not grown for this long.
 const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(60);
-/// A member proves the archive this often while it writes, and while it stands by.
+/// How often the writer checks the chain.
 const PROOF_INTERVAL: Duration = Duration::from_secs(45);
 const STANDBY_PROOF_INTERVAL: Duration = Duration::from_secs(60);
 const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// A leader may be behind the archive for a moment: if it is new, or deposed without knowing it.
+/// How long a leader may be behind the archive. That happens briefly if it is new, or does not know yet that it was
+/// replaced.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
 /// How many damaged pieces at the end are skipped in search of an intact one.
 const DAMAGED_PIECES_MAX: usize = 100;
@@ -44,7 +45,7 @@ impl Writer {
         self.context.archive.proved_at.is_none_or(|at| now.monotonic.saturating_sub(at) >= interval)
     }
 
-    /// Reads the end of the archive, and proves it if that is due. Returns whether a new loss was found.
+    /// Reads the end of the archive, and checks the chain if that is due. Returns whether a new loss was found.
     pub(super) fn refresh(&mut self, now: Now) -> Result<bool> {
         let losses = self.context.archive.losses;
         self.read_end(now)?;

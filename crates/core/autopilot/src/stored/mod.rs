@@ -1,8 +1,9 @@
-//! The settings that all members share. They are ordinary keys, so members of etcd replicate them too.
+//! The autopilot settings that all members share. They are stored as ordinary keys, so members that run etcd replicate
+//! them too.
 //!
-//! Ordinary keys also get mirrored, imported, restored and deleted. So the settings in effect are those of a *record*,
-//! whose key contains the cluster's ID. `resolve` finds them among the changes of the keys, and `rewrite` makes the keys
-//! show them again.
+//! But ordinary keys also get mirrored, imported, restored and deleted. So the settings in effect are stored in a
+//! *record*, whose key contains the cluster's ID. The module `resolve` finds them in the history of the keys, and
+//! `rewrite` restores the keys to match them.
 
 mod resolve;
 mod rewrite;
@@ -18,11 +19,12 @@ pub const PREFIX: &[u8] = b"/quorate/cluster/";
 pub const PREFIX_END: &[u8] = b"/quorate/cluster0";
 pub const SIZE: &[u8] = b"/quorate/cluster/size";
 pub const TOKEN: &[u8] = b"/quorate/cluster/token";
-/// The cluster that has stored the token. One that is restored from its backup gets another token.
+/// The ID of the cluster that stored the token. A cluster that is restored from a backup gets a new token.
 pub const ID: &[u8] = b"/quorate/cluster/id";
 pub const PAUSED: &[u8] = b"/quorate/cluster/paused";
 pub const KEYS: [&[u8]; 4] = [SIZE, TOKEN, ID, PAUSED];
-/// A cluster's ID follows. It sorts before [`KEYS`], so a copy in key order shows its origin before it sets anything.
+/// The prefix of the records; a cluster's ID follows it. It sorts before [`KEYS`], so a copy in key order reveals its
+/// origin before it changes a setting.
 pub const RECORDS: &[u8] = b"/quorate/cluster/confirmed/";
 pub const RECORDS_END: &[u8] = b"/quorate/cluster/confirmed0";
 /// Far above what works well, so it only catches mistakes.
@@ -36,11 +38,11 @@ pub struct Stored {
     /// The `--initial-cluster-token` that joining members must have.
     pub token: Option<String>,
     pub is_paused: bool,
-    /// The voters at the moment when an operator asked for fewer. It allows the removal of healthy ones, for as long as
-    /// there is no other voter.
+    /// The voters at the moment when an operator asked for fewer. Healthy voters may be removed as long as no voter
+    /// outside this list exists.
     pub shrinks_from: Vec<u64>,
-    /// Whether settings have ever been copied into this cluster. From then on, a write to one of [`KEYS`] may be a part
-    /// of such a copy, and counts only together with the record.
+    /// Whether settings have ever been copied into this cluster. After that, a write to one of [`KEYS`] may be part of
+    /// another copy, so it takes effect only if the record is written too.
     pub has_received_copy: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Finds the settings in effect.
 //!
-//! They are those of this cluster's newest record. A later write to the size or the pause alone counts too, since that is
-//! how earlier releases of `etcdctl autopilot` change them. But a copy or a deletion of a range also touches the record,
-//! the ID or the token, and from that moment on nothing counts until the record has been written again.
+//! They come from this cluster's newest record. A later write to only the size or only the pause also counts, because
+//! earlier releases of `etcdctl autopilot` change the settings that way. But a copy or a range deletion also touches
+//! the record, the ID or the token. After that, no write counts until the record is written again.
 
 use std::cmp::Reverse;
 
@@ -31,7 +31,8 @@ pub struct SettingKeys {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The revision that its writer had read. An old record that is copied back has a lower one than its successors.
+    /// The revision that the record's writer had read. If an old record is copied back, this is lower than in the newer
+    /// records.
     pub(super) based_on: i64,
     #[serde(flatten)]
     pub(super) stored: Stored,
@@ -53,7 +54,7 @@ impl Record {
         serde_json::to_vec(&record).expect("numbers and strings can always be encoded")
     }
 
-    /// For a file of the member that has read it.
+    /// Encodes the record for the file in which a member remembers it.
     pub fn to_file(&self, cluster_id: u64) -> Vec<u8> {
         serde_json::to_vec(&(cluster_id, self.written_at, self)).expect("numbers and strings can always be encoded")
     }
@@ -104,7 +105,8 @@ impl SettingKeys {
         SettingKeys::new(cluster_id, revision, pairs.iter().map(put).collect())
     }
 
-    /// `remembered` is the record of an earlier call. It outlasts a deletion that is compacted at once.
+    /// `remembered` is the record that an earlier call returned. It is used if the record was deleted and the deletion
+    /// was compacted right away.
     pub fn resolve(&self, remembered: Option<&Record>) -> Result<Resolved, String> {
         let newest = |record: &Record| (record.based_on, Reverse(record.written_at));
         // A member may have ended before its database had the record. It will apply that entry again.
@@ -119,7 +121,7 @@ impl SettingKeys {
         let key = record_key(self.cluster_id);
         self.changes.iter().filter(move |change| change.key == key).filter_map(|change| {
             let record = Record::parse(change.value.as_ref()?).ok()?;
-            // Otherwise it comes from a future that a restore has given up.
+            // Otherwise the record comes from later revisions that a restore has discarded.
             (record.based_on < change.revision).then_some(Record { written_at: change.revision, ..record })
         })
     }

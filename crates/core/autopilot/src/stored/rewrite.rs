@@ -1,4 +1,4 @@
-//! The transaction that writes settings, and the leader's rule for when it is due.
+//! The transaction that writes the settings, and the rule for when the leader proposes it.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::{
 /// A transaction must stay below `--max-txn-ops`. The next one deletes further records.
 const FOREIGN_RECORDS_MAX: usize = 8;
 
-/// What a leader stores in a cluster that lacks it.
+/// The leader's flags, which it stores as settings if the cluster has none.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderFlags {
     pub has_autopilot: bool,
@@ -25,8 +25,8 @@ pub struct LeaderFlags {
 }
 
 impl SettingKeys {
-    /// What the leader proposes so that the keys show the settings in effect; `None` if they do. A cluster that has
-    /// neither a record nor these flags gets no keys.
+    /// The transaction that the leader proposes to make the keys match the settings in effect; `None` if they already
+    /// match. If the cluster has no record and the leader lacks these flags, no keys are written.
     pub fn repair(&self, resolved: &Resolved, flags: &LeaderFlags, voters: usize) -> Option<TxnRequest> {
         let is_new = resolved.record.is_none();
         if is_new && !flags.has_autopilot && flags.size.is_none() {
@@ -34,7 +34,7 @@ impl SettingKeys {
         }
         let mut stored = resolved.stored.clone();
         let is_restored = is_new && (self.has_foreign_id() || self.foreign_records().next().is_some());
-        // Neither one member's flag nor another cluster's size may ask for fewer voters than there are.
+        // Neither a member's flag nor a size restored from another cluster may reduce the number of voters.
         if stored.size.is_none() || is_restored {
             stored.size = stored.size.max(flags.size).map(|size| size.max(voters));
         }
@@ -69,7 +69,7 @@ impl SettingKeys {
         Some(TxnRequest { compare, success: writes.into_iter().map(operation).collect(), failure: Vec::new() })
     }
 
-    /// Whether the key of the record holds the record in effect, and that has these settings.
+    /// Whether the record's key holds the record in effect, and that record has these settings.
     fn shows(&self, resolved: &Resolved, stored: &Stored) -> bool {
         let present = self.value(&record_key(self.cluster_id)).and_then(|value| Record::parse(value).ok());
         let pair = present.as_ref().zip(resolved.record.as_ref());

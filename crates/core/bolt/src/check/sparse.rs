@@ -27,7 +27,7 @@ impl ScannedPair<'_> {
         self.leaf.page.key(self.element)
     }
 
-    /// The value, and the range in it that may not have been read; its bytes mean nothing.
+    /// The value, and the range in it that may not have been read. The bytes in that range are meaningless.
     pub fn sparse_value(&self) -> (Bytes, Option<Range<usize>>) {
         let value = self.leaf.page.value_bytes(self.element);
         let gap = gap_in_value(value.len()).filter(|_| self.leaf.has_gaps);

@@ -1,8 +1,9 @@
 //! The file of the checksums: one record with all pages in use, then one record for each commit.
 //!
-//! A record is durable before the meta page of its commit is written, and both carry the same *seal*. Checksums are only
-//! used for a commit whose seal is in the file. So a file that is damaged, outdated or belongs to another database can
-//! neither approve a damaged page nor condemn a sound one. For the same reason, no failure of this file stops a commit.
+//! A record is durable before the meta page of its commit is written, and both carry the same number, the *seal*.
+//! Checksums are used only for a commit whose seal is in the file. So a file that is damaged, outdated or belongs to
+//! another database can neither pass a damaged page nor reject an intact one. For the same reason, a failure of this
+//! file never stops a commit.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,9 +18,9 @@ use crate::page::Meta;
 const FORMAT: &[u8] = b"quorate checksums 1\n";
 /// The length of a record's content, and the CRC-32C of the content of all records up to its end.
 const FRAME_BYTES: usize = 8;
-/// The file is written anew when it has this many bytes more than twice its first record.
+/// The file is rewritten once it is this many bytes larger than twice its first record.
 const SLACK_BYTES: u64 = 1 << 20;
-/// Commits without a record after a failure, so that a full disk is not tried all the time.
+/// After a failure, this many commits write no record, so that a full disk is not retried constantly.
 const PAUSE_COMMITS: u32 = 50;
 
 pub(crate) struct ChecksumFile {
@@ -45,7 +46,7 @@ impl ChecksumFile {
     /// Also returns the checksums of the commit `meta`, if the file has them.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, meta: &Meta, how: Open) -> (ChecksumFile, Option<Vec<PageSum>>) {
         let mut opened = ChecksumFile { disk, path: path.to_owned(), end: None, pause_commits: 0, note: Bytes::new() };
-        // A failed read must not make a start give up valid checksums at once.
+        // Read twice, so that one failed read does not make a start discard valid checksums.
         let sums = opened.load(meta, how).or_else(|_| opened.load(meta, how));
         if let Err(reason) = &sums
             && reason.kind() != io::ErrorKind::NotFound
@@ -103,7 +104,7 @@ impl ChecksumFile {
         match written.and_then(|end| self.disk.sync_dir(dir).map(|()| end)) {
             Ok(end) => self.end = Some(end),
             Err(error) => {
-                // The disk may need the space. A file that stays is overwritten by the next attempt.
+                // Remove it, because the disk may need the space. If that fails, the next attempt overwrites the file.
                 let _stays = self.disk.remove_file(&temporary);
                 return self.give_up(&error);
             }
@@ -119,7 +120,8 @@ impl ChecksumFile {
         end.append(seal, &body).map_or_else(|error| self.give_up(&error), |()| seal)
     }
 
-    /// Pages are still checked, but the next start has to make the checksums anew.
+    /// Stops writing the file after a failure. Pages are still checked, but the next start has to recompute the
+    /// checksums.
     fn give_up(&mut self, error: &io::Error) -> u32 {
         tracing::warn!(path = %self.path.display(), %error, "failed to save the checksums of the database");
         self.end = None;
@@ -208,7 +210,7 @@ pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The records up to the first damaged one, and whether there is none such.
+/// The records before the first damaged one, and whether the whole file is intact.
 pub(super) fn commits(file: &[u8]) -> io::Result<(Vec<Commit<'_>>, bool)> {
     let mut records = Records::of(file)?;
     let mut commits = Vec::new();

@@ -1,7 +1,7 @@
-//! Takes the last two commits of a database from its checksums, for a salvage that finds the meta pages damaged.
+//! Reconstructs the last two commits of a database from its checksums, for a salvage that finds the meta pages damaged.
 //!
-//! The last record may be of a commit that a crash has interrupted. Its pages are checked like all others, so any that it
-//! has not written count as damaged.
+//! The last record may belong to a commit that a crash interrupted. Its pages are checked like all others, so the pages
+//! that it did not write count as damaged.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +17,7 @@ use crate::page::{Meta, Metas, NO_FREE_LIST, PAGE_SIZE_MAX, PAGE_SIZE_MIN};
 /// No tree can have this page, so reads of it fail.
 pub(crate) const UNKNOWN_ROOT: u64 = 0;
 
-/// Returns what was `found`, unless that lacks a meta page and the checksums are of this database.
+/// Returns `found` unchanged, unless it lacks a meta page and the checksums belong to this database.
 pub(crate) fn replace_lost_metas(
     found: Result<Metas>,
     disk: &dyn Disk,
@@ -29,7 +29,7 @@ pub(crate) fn replace_lost_metas(
         Err(error) if error.is_corruption() => None,
         Ok(_) | Err(_) => return found,
     };
-    // Without usable checksums, the damage of the meta pages is what the caller must know.
+    // Without usable checksums, report the damage of the meta pages.
     let Ok(mut slots) = last_commits(disk, database, checksums) else { return found };
     if let Some(survivor) = survivor {
         let is_same = |meta: &&mut Meta| (meta.txid, meta.seal) == (survivor.txid, survivor.seal);
@@ -61,7 +61,7 @@ fn last_commits(disk: &dyn Disk, database: &dyn File, checksums: &Path) -> io::R
     Ok([metas.next(), metas.next()])
 }
 
-/// The size with which any page has its checksum.
+/// Finds the page size by testing with which size any page matches its checksum.
 fn page_size(database: &dyn File, sums: &BTreeMap<u64, PageSum>) -> io::Result<u32> {
     let file_len = database.len()?;
     for size in (PAGE_SIZE_MIN.ilog2()..=PAGE_SIZE_MAX.ilog2()).map(|bits| 1_u32 << bits) {

@@ -49,7 +49,7 @@ pub(crate) struct Checksums {
 }
 
 impl Checksums {
-    /// `sums` is `None` if the checksums have to be made anew.
+    /// `sums` is `None` if the checksums have to be recomputed.
     pub fn new(file: ChecksumFile, sums: Option<Vec<PageSum>>) -> Checksums {
         Checksums {
             is_learning: AtomicBool::new(sums.is_none()),
@@ -95,7 +95,8 @@ impl Checksums {
         }
     }
 
-    /// Records that a page lacks its checksum `sum`. Succeeds if the page could be corrected.
+    /// Handles a page that does not match its checksum `sum`: records the damage, and succeeds if the page could be
+    /// corrected.
     pub fn correct(&self, id: u64, sum: PageSum, page: &mut [u8]) -> Result<()> {
         let is_corrected = sum.correct(page);
         let mut worst = self.damage.lock();
@@ -112,7 +113,7 @@ impl Checksums {
         self.damage.lock().take_if(|worst| worst.page == id);
     }
 
-    /// Whether the commit `txid` does without the page that had this checksum.
+    /// Whether the commit `txid` no longer uses the page that had this checksum.
     pub fn is_discarded(&self, id: u64, sum: PageSum, txid: u64) -> bool {
         let discarded = self.discarded.lock();
         discarded.iter().any(|page| (page.0, page.1) == (id, sum) && page.2 <= txid)

@@ -1,4 +1,4 @@
-//! Tells by content whether a database is the one that a file of checksums describes.
+//! Determines from their contents whether a file of checksums belongs to a database.
 
 use std::io;
 use std::path::Path;
@@ -8,7 +8,7 @@ use disk::{Disk, Open};
 use super::file::{commits, read};
 use crate::page::{Meta, Metas};
 
-/// Who has made the last commit of a database.
+/// Which program made the last commit of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The member that has these checksums.
@@ -28,7 +28,8 @@ impl Origin {
         meta.and_then(|meta| compare(disk, &meta, checksums).ok()).unwrap_or(Origin::Unknown)
     }
 
-    /// Whether the checksums, and whatever else was noted about their database, are certainly about another one.
+    /// Whether the checksums, and everything else that was recorded about their database, certainly belong to another
+    /// database.
     pub fn is_foreign(self) -> bool {
         matches!(self, Origin::OtherChecksums | Origin::Unsealed)
     }

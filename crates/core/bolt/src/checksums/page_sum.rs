@@ -52,7 +52,7 @@ impl PageSum {
     }
 }
 
-/// Runs the CRC-32C of an error backwards over so many bytes without an error.
+/// Runs the CRC-32C of an error backwards over `bytes` error-free bytes.
 pub(crate) fn rewind(syndrome: u32, bytes: usize) -> u32 {
     (0..bytes * u8::BITS as usize)
         .fold(syndrome, |crc, _| if crc >> 31 == 1 { (crc ^ CASTAGNOLI) << 1 | 1 } else { crc << 1 })

@@ -12,7 +12,7 @@ use crate::checksums::{Damage, PageSum};
 use crate::error::{During, Error, Result};
 
 const CHUNK_BYTES: usize = 256 << 10;
-/// A page is damaged if it has differed from the same checksum in so many rounds in a row.
+/// A page counts as damaged if it has failed the same checksum in this many consecutive rounds.
 const MISMATCHES_MAX: u32 = 3;
 
 /// The pages that a copy has so far.
@@ -40,7 +40,7 @@ impl LiveCopy {
             let is_needed = |id: &usize| wanted[*id] != PageSum::NONE && wanted[*id] != self.sums[*id];
             let pages = (id..wanted.len()).take(chunk_pages).take_while(is_needed).count();
             let offset = (id * store.page_size) as u64;
-            // What a shrunk file lacks stays zero, and so differs from its checksum.
+            // If the file has shrunk, the missing bytes stay zero, and so fail their checksum.
             let mut bytes = vec![0; pages * store.page_size];
             if pages > 0 {
                 store.file.read_at(offset, &mut bytes).during("read a page")?;

@@ -1,4 +1,5 @@
-//! Keeps look-ups from waiting for the device one after the other. Nothing here fails: the look-ups report any error.
+//! Prefetches pages, so that look-ups don't wait for the device one after another. Errors are ignored here, because the
+//! look-ups report them.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -6,11 +7,12 @@ use std::ops::Range;
 use super::Bucket;
 use crate::page::{DEPTH_MAX, Page};
 
-/// Leaves are fetched together with a gap of so many pages, which usually are overflow pages of the first one.
+/// Leaves are fetched in one read if at most this many pages lie between them. These are usually overflow pages of the
+/// first leaf.
 const GAP_PAGES_MAX: u64 = 8;
 /// Allowed for the other values in a leaf.
 const NEIGHBOURS_BYTES_MAX: usize = 128 << 10;
-/// Many disks are limited in their number of reads, so a short one costs as much as one of this length.
+/// Many disks limit the number of reads per second, so a shorter read costs as much as one of this length.
 const READ_COST_BYTES_MIN: usize = 64 << 10;
 
 impl Bucket {

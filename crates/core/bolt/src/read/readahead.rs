@@ -10,7 +10,7 @@ use crate::page::{Header, Page};
 
 /// The most bytes that are read for a guess.
 const WINDOW_BYTES_MAX: usize = 256 << 10;
-/// Leaves are read together if the second begins within twice the first one's length, and so many pages more.
+/// Two leaves are read together if the second begins within twice the first one's length plus this many pages.
 const GAP_PAGES_MAX: u64 = 3;
 
 /// The pages that were read last. Only those of the transaction's tree are meaningful, and each is checked when it is used.
@@ -37,15 +37,15 @@ impl Readahead {
         page?.ok()
     }
 
-    /// Reads child `i` of this branch, with up to `following` later ones that are close to it. `None` if anything is amiss. The
-    /// caller must then read the page in the usual way, which reports or corrects damage.
+    /// Reads child `i` of this branch, with up to `following` later ones that are close to it. `None` if anything is
+    /// wrong. The caller must then read the page in the usual way, which reports or corrects damage.
     pub(crate) fn read(&mut self, tx: &ReadTx, parent: &Page, i: usize, following: usize) -> Option<Page> {
         let page_size = tx.meta().page_size as usize;
         let pages_max = (WINDOW_BYTES_MAX / page_size) as u64;
         let guess = self.pages_to_read(parent, i, following, pages_max);
         self.fill(tx, parent.child(i), guess)?;
         self.buffered(tx, parent, i).or_else(|| {
-            // The header is not checked yet, so it may ask for anything.
+            // The header is not checked yet, so its page count may be anything.
             let pages = Some(self.leaf_pages).filter(|pages| (guess + 1..=pages_max).contains(pages))?;
             self.fill(tx, parent.child(i), pages)?;
             self.buffered(tx, parent, i)
@@ -56,7 +56,7 @@ impl Readahead {
         if self.has_failed {
             return None;
         }
-        // If no leaf refers to the old window any more, its memory needs no zeros, and is in the processor's cache.
+        // Reuse the old window if no leaf refers to it any more. Its memory needs no zeroing, and is in the CPU cache.
         let buffer = std::mem::take(&mut self.window).try_into_mut().unwrap_or_else(|_| BytesMut::new());
         let window = tx.read_pages_into(buffer, first_id, pages).ok();
         self.has_failed = window.is_none();

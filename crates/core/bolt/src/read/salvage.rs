@@ -29,7 +29,7 @@ pub struct UnreadablePage {
 }
 
 impl UnreadablePage {
-    /// The pairs that the damaged bytes spell. Any of them may be wrong or missing.
+    /// The pairs decoded from the damaged bytes. Any of them may be wrong or missing.
     pub fn unchecked_pairs(&self) -> Vec<(Bytes, Bytes)> {
         self.unchecked.iter().flat_map(pairs_of).collect()
     }
@@ -72,8 +72,8 @@ impl UnreadablePage {
 }
 
 impl Bucket {
-    /// Passes each pair that can be reached to `visit`, in key order. Returns the pages that hide the others, in the same
-    /// order. It bypasses the cache, and fails only if `visit` does.
+    /// Passes each reachable pair to `visit`, in key order. Returns the unreadable pages, also in key order. It
+    /// bypasses the cache, and fails only if `visit` does.
     pub fn salvage<E>(
         &self,
         visit: &mut dyn FnMut(Bytes, Bytes) -> std::result::Result<(), E>,
@@ -110,21 +110,21 @@ impl ReadTx {
     pub fn salvage_buckets(&self) -> Option<BTreeMap<Bytes, Bucket>> {
         let mut buckets = BTreeMap::new();
         self.visit_leaves(&mut |leaf| {
-            // The caller misses a bucket that can't be opened, like one in a lost page.
+            // A bucket that can't be opened is left out, like one in a lost page.
             let open = |i| Some((leaf.key_bytes(i), Bucket::open(self, leaf.id(), &leaf.value_bytes(i)).ok()?));
             buckets.extend((0..leaf.count()).filter(|i| leaf.is_bucket(*i)).filter_map(open));
         })?;
         Some(buckets)
     }
 
-    /// Stands in for a bucket that was not found. Its root is an unreadable page.
+    /// A placeholder for a bucket that was not found. Its root is an unreadable page.
     pub fn lost_bucket(&self) -> Bucket {
         Bucket::new(self.clone(), Root::Page(UNKNOWN_ROOT), 0)
     }
 
-    /// Passes the pairs of all leaves of all buckets to `visit`, in file order, also those below an unreadable branch.
-    /// Returns the other pages in use that are no sound branches; `None` without checksums, which tell the pages in use
-    /// from outdated ones. The database must be read-only.
+    /// Passes the pairs of all leaves of all buckets to `visit`, in file order, including leaves below an unreadable
+    /// branch. Returns the other used pages, except intact branches. Returns `None` without checksums, because only
+    /// they distinguish used pages from outdated ones. The database must be read-only.
     pub fn salvage_leaves(&self, visit: &mut dyn FnMut(Bytes, Bytes)) -> Option<Vec<u64>> {
         self.visit_leaves(&mut |leaf| pairs_of(leaf).for_each(|(key, value)| visit(key, value)))
     }

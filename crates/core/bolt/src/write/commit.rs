@@ -15,10 +15,11 @@ use crate::page::{Meta, Page};
 
 /// Adjacent pages are written together, up to this many bytes.
 const WRITE_BYTES_MAX: usize = 1 << 20;
-/// Scripts copy the file of a running member, the meta pages first. Replaced pages rest for so many commits, so that such a
-/// copy survives three. With bbolt it survives two, and sometimes three.
+/// Replaced pages are not reused for this many commits. Backup scripts copy the file of a running member, starting with
+/// the meta pages, and this lets such a copy survive three commits. With bbolt it survives two, and sometimes three.
 const RESTING_COMMITS_MAX: u64 = 2;
-/// If a commit replaces more pages, the next one may reuse them, so that the rest costs little space.
+/// If a commit replaces more pages than this, the next commit may reuse them, so that delaying the reuse costs little
+/// space.
 const RESTING_PAGES_MAX: usize = 64;
 
 /// A phase of a commit. This crate reads no clock; a callback at the beginning of each phase lets the caller measure
@@ -123,7 +124,7 @@ pub(crate) fn poison(shared: &Shared, writer: &mut Writer) {
 fn save_checksums(checksums: &Checksums, previous: &Meta, free: &FreeList, plan: &Plan, note: Option<Bytes>) -> u32 {
     let mut file = checksums.file();
     if file.needs_rewrite() {
-        // With the previous commit, to which the database falls back if this one's meta page gets damaged.
+        // Include the previous commit, because the database falls back to it if this commit's meta page gets damaged.
         file.rewrite(previous, pages_in_use(checksums, free).into_iter());
     }
     if let Some(note) = note {
@@ -143,7 +144,7 @@ pub(crate) fn pages_in_use(checksums: &Checksums, free: &FreeList) -> Vec<(u64, 
     (0..).zip(checksums.all().iter().copied()).filter(is_in_use).collect()
 }
 
-/// Each new page must have space of its own, which a later commit does not take for free.
+/// Asserts that no new pages overlap, and that a later commit will not treat them as free.
 fn assert_placed(plan: &Plan, free: &FreeList) {
     let page_size = plan.meta.page_size as usize;
     // after the two meta pages

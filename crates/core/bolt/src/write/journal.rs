@@ -1,4 +1,4 @@
-//! Lets the owner of a database keep its free pages elsewhere, commit by commit.
+//! A hook that lets the owner of a database record the free pages elsewhere, commit by commit.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use super::plan::Plan;
 use crate::open::stamped_fingerprint;
 use crate::page::Meta;
 
-/// Learns of each commit before its meta page is written, so also of one that a crash then prevents.
+/// Is called for each commit before its meta page is written, so also for a commit that a crash then prevents.
 pub trait Journal: Send + Sync {
     /// Returns the stamp for the meta page, or 0 for none. If it is a checksum of all that the journal says, then no
     /// other commit, of this file or another one, has the same fingerprint.

@@ -6,7 +6,7 @@ use crate::page::{BRANCH, ELEMENT, HEADER, Header, LEAF, Page};
 
 /// The fewest elements that a split leaves on a page.
 const SPLIT_MIN: usize = 2;
-/// A value of so many pages gets a leaf of its own, so that a read of another value need not read and check it too.
+/// A value of at least this many pages gets its own leaf, so that reading another value does not read and check it too.
 const OWN_LEAF_PAGES_MIN: usize = 32;
 /// The most elements on a page; 0xFFFF has a special meaning in free lists.
 const ELEMENTS_MAX: usize = 0xFFFE;

@@ -11,8 +11,9 @@ use crate::page::Page;
 use crate::read::{ReadTx, UnreadablePage};
 
 impl WriteTx {
-    /// If a change of this transaction leads to the unreadable leaf, the commit takes it to have these pairs, and frees it.
-    /// The pairs must be in key order, and among those that the leaf had.
+    /// Supplies the content of an unreadable leaf. If a change of this transaction reaches the leaf, the commit assumes
+    /// that it has these pairs, and frees it. The pairs must be in key order, and must be among those that the leaf
+    /// had.
     pub fn stand_in_for(&mut self, leaf: &UnreadablePage, pairs: &[(Bytes, Bytes)]) -> Result<()> {
         assert!(leaf.is_leaf, "page {} may be a branch", leaf.id);
         let writer = self.writer.as_ref().ok_or(Error::WriterBusy)?;
@@ -24,8 +25,8 @@ impl WriteTx {
         Ok(())
     }
 
-    /// Promises that the keys which are put into this bucket are greater than all that it has. They then get a new leaf if
-    /// the last one is unreadable.
+    /// Promises that each key that is put into this bucket is greater than all existing keys. New keys then go into a
+    /// new leaf if the last leaf is unreadable.
     pub fn set_ascending(&mut self, bucket: &'static [u8]) {
         self.ascending_bucket = Some(bucket);
     }
@@ -53,7 +54,8 @@ pub(super) fn replaced_pages(stand_ins: &[Page], freed: &[u64]) -> Vec<u64> {
     pages.filter(|id| freed.binary_search(id).is_ok()).collect()
 }
 
-/// From the commit `txid` on, these pages are no damage. They are erased, because snapshots copy free pages too.
+/// From the commit `txid` on, these pages do not count as damage. They are erased, because snapshots copy free pages
+/// too.
 pub(super) fn discard(shared: &Shared, pages: &[u64], txid: u64) {
     let store = &shared.store;
     for id in pages {

@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::page::{BUCKET_VALUE, BucketValue, DEPTH_MAX, Page};
 use crate::page_store::PageStore;
 
-/// How full the pages get that are rewritten because elements were removed. etcd's defragmentation fills them as much.
+/// The fill level of pages that are rewritten because elements were removed. etcd's defragmentation uses the same.
 pub(crate) const PACKED_FILL_PERCENT: u8 = 90;
 
 /// The change of one key. The changes of a tree are sorted by key. Only `Move` may have the same key as another
@@ -57,7 +57,7 @@ pub(crate) struct TreeEditor<'a> {
     /// Page images to write, in order of creation.
     pub(crate) images: Vec<(u64, Bytes)>,
     on_phase: OnPhase<'a>,
-    /// What counts as the content of unreadable leaves.
+    /// The substitute content of unreadable leaves.
     stand_ins: &'a [Page],
     ascending_bucket: Option<&'a [u8]>,
     /// Whether that bucket is being edited.

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::revision::{RecordKey, Revision};
 use crate::store::EntryId;
 
-/// The usual size of a page. Even the smallest record costs so much to read, to cache or to copy.
+/// The usual page size. Even the smallest record costs this much to read, cache or copy.
 pub const LEAF_BYTES_MIN: usize = 4096;
 
 /// A pinned read transaction on the newest commit at the time of [`FileView::pin`]. Clones share the transaction.

@@ -29,7 +29,7 @@ pub struct Overlay {
     swept: Arc<Swept>,
     /// The number of records that the sweeps which have ended here have deleted, also in earlier overlays.
     pub compacted_records: u64,
-    /// About the bytes of the records that stay in the leaves of the swept ones. The commit writes copies of them.
+    /// The approximate size of the records that remain in the same leaves as swept ones. The commit has to copy them.
     pub copied_bytes: usize,
     stand_in: Option<Arc<StandIn>>,
     tables: [Table; Bucket::ALL.len()],

@@ -9,9 +9,9 @@ use crate::revision::RecordKey;
 pub struct Swept {
     /// A sweep deletes in ascending order, so nearly all keys are appended here.
     ascending: Vector<RecordKey>,
-    /// The last of those, which is the greatest of all.
+    /// The last key of `ascending`, which is the greatest of all.
     last: Option<RecordKey>,
-    /// Those of a second sweep before the same commit.
+    /// The keys that a second sweep has deleted before the same commit.
     others: OrdSet<RecordKey>,
 }
 

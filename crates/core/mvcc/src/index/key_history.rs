@@ -99,7 +99,7 @@ impl OwnedHistory {
         1
     }
 
-    /// Moves the newest run, which has so many changes, to the older ones. The caller must add another one.
+    /// Moves the newest run, which has `run_len` changes, to the older runs. The caller must then add a new run.
     fn end_run(&mut self, run_len: usize) {
         let start = self.inline.len() - self.borrowed().newest_run().len();
         self.overflow.older = Some(OlderRun::push(self.overflow.older.take(), self.inline[start..].into(), run_len));
@@ -236,7 +236,8 @@ impl<'a> KeyHistory<'a> {
         count - usize::from(newest.is_some_and(|change| is_kept(change, at)))
     }
 
-    /// What compaction at `at` leaves: [`KeyHistory::kept_at`] and everything newer. Only the run that it cuts is packed anew.
+    /// What compaction at `at` leaves: [`KeyHistory::kept_at`] and everything newer. Only the run that it cuts is
+    /// repacked.
     pub fn compacted(&self, at: i64) -> CompactOutcome {
         let dropped = self.dropped_len(at);
         if dropped == 0 {

@@ -22,7 +22,7 @@ pub struct OlderRun {
 }
 
 impl OlderRun {
-    /// Puts a run of so many changes on top of `previous`.
+    /// Puts a run with this number of changes on top of `previous`.
     pub fn push(previous: Option<Arc<OlderRun>>, bytes: Arc<[u8]>, changes: usize) -> Arc<OlderRun> {
         let (runs, changes_before, memory_before) =
             previous.as_ref().map_or((0, 0, 0), |run| (run.runs, run.changes, run.memory_bytes));

@@ -103,7 +103,7 @@ pub(super) fn first_main(mut run: &[u8]) -> i64 {
 /// The changes of a run, oldest first.
 pub(super) struct Run<'a> {
     bytes: &'a [u8],
-    /// Of the previous change. Before the first one, these are such that it follows from them.
+    /// The state after the previous change. The initial values are chosen so that the first change follows from them.
     main: i64,
     created: i64,
     version: i64,

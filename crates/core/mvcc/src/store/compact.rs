@@ -25,7 +25,7 @@ use crate::view::{CompactionHash, HashKv};
 
 /// Compaction hashes that the store remembers.
 const HASHES_MAX: usize = 10;
-/// Index keys and changes visited in the time of one record.
+/// The number of index keys and changes that take as long to visit as one record.
 const KEYS_PER_RECORD: usize = 10;
 /// The same for keys that are compacted.
 const COMPACTED_KEYS_PER_RECORD: usize = 4;
@@ -34,11 +34,13 @@ const SLICE_RECORDS_MIN: usize = 2;
 /// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
 const PENDING_COMPACTIONS_MAX: usize = 64;
 
-/// About so much may the file grow by one commit of a sweep. People compact when the disk is nearly full.
+/// The approximate limit on the file's growth by one commit of a sweep. It is small because people compact when the
+/// disk is nearly full.
 const GROWTH_BYTES_MAX: usize = 512 << 10;
 /// A commit that copies more holds it all in memory, and its sync delays those of the log.
 const COPIED_BYTES_MAX: usize = 8 << 20;
-/// The device fetches so many bytes of dropped values ahead of the sweep, since entries wait while a slice waits for it.
+/// This many bytes of dropped values are prefetched ahead of the sweep, because entries are not applied while a slice
+/// waits for the device.
 const PREFETCHED_BYTES: usize = 4 << 20;
 
 /// The result of one slice of a sweep.
@@ -115,7 +117,7 @@ struct SweptRecords {
     removed: Vec<RecordKey>,
     removed_sums: Note,
     removed_bytes: usize,
-    /// About the bytes of the records that stay in the leaves of the removed ones.
+    /// The approximate size of the records that remain in the same leaves as removed ones.
     copied_bytes: usize,
     hash: Option<CompactionHash>,
     /// Where the next slice begins, if this one has become full.
@@ -186,7 +188,7 @@ impl Store {
     }
 
     /// Like [`Store::sweep`], and also ends after about `bytes_max` bytes of records. After an error, the sweep of that
-    /// compaction is given up; the next compaction or start makes up for it.
+    /// compaction is abandoned, and the next compaction or start completes it.
     pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
         if self.sweep_awaits_commit() {
             return Ok(SweepProgress::More);
@@ -194,8 +196,8 @@ impl Store {
         self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_failed = true)
     }
 
-    /// Whether sweeps compute etcd's hash of their compaction, for which they read all records up to its revision. They do by
-    /// default. A sweep that has once gone on without its hash leaves none.
+    /// Whether sweeps compute etcd's hash of their compaction, for which they read all records up to its revision. They
+    /// do by default. If any slice of a sweep runs without hashing, that sweep produces no hash.
     pub fn set_hashes_compactions(&mut self, hashes: bool) {
         self.sweeper.skips_hashes = !hashes;
     }

@@ -31,11 +31,11 @@ pub(super) struct Note {
     pub is_verified: bool,
     /// Whether the sum still includes damaged records that a sweep has deleted.
     pub has_excess: bool,
-    /// Over the [`index_hash`] of all records. It proves the keys of any number of damaged values.
+    /// The sum of the [`index_hash`] of all records. It proves the keys, however many values are damaged.
     pub index_sum: u64,
 }
 
-/// The bytes before the fields that earlier releases did not write.
+/// The size of a note as earlier releases wrote it.
 const SHORT_NOTE_BYTES: usize = 10;
 
 impl Note {
@@ -79,7 +79,7 @@ pub(super) fn record_hash(key: RecordKey, record: &[u8]) -> u64 {
     if key.tombstone { 0 } else { hash_of_crc(key, crc32c::crc32c(record)) }
 }
 
-/// Of a put or a deletion, without the bytes of its value.
+/// The hash of a put or a deletion, without the bytes of its value.
 pub(super) fn index_hash(key: RecordKey, record: &Bytes) -> u64 {
     // Such a record is damaged, and any hash shows that.
     Outline::decode(record).map_or(0, |outline| outline_hash(key, outline))
@@ -111,8 +111,8 @@ impl Store {
         }
     }
 
-    /// Whether the data has had checksums from its beginning, or has been found equal to that of other members since
-    /// they were made. Checksums that are made from a damaged file approve the damage.
+    /// Whether the data has had checksums from the start, or was found equal to other members' data after its checksums
+    /// were computed. Checksums that were computed from a damaged file would accept the damage.
     pub fn is_verified(&self) -> bool {
         self.note.is_verified
     }

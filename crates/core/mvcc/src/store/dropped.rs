@@ -16,14 +16,14 @@ const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
 
 /// The unit in which the length of a value is kept.
 const LENGTH_UNIT_BYTES: usize = 1024;
-/// Records are prefetched in parts that end with so many of them, or with so many bytes of values.
+/// Records are prefetched in parts. A part ends at this many records, or at the byte limit below.
 const PART_RECORDS_MAX: usize = 32;
 const PART_BYTES_MAX: usize = 128 << 10;
 
 /// See the module documentation.
 #[derive(Default)]
 pub(super) struct Dropped {
-    /// The next ones, in order. Each has about the length of its value, but at least one unit.
+    /// The next records, in order. Each comes with the approximate length of its value, at least one unit.
     sorted: VecDeque<(RecordKey, usize)>,
     /// The parts that were prefetched and are not swept yet: the revision of the last record, and the cost.
     prefetched: VecDeque<(Revision, usize)>,
@@ -41,7 +41,7 @@ struct GroupedRecord {
     length_units: u8,
 }
 
-/// Where the collection goes on. A key may have more changes than one step can take.
+/// Where the collection continues. A key may have more changes than one step can process.
 #[derive(Default)]
 pub(super) struct Position {
     key: Bytes,
@@ -74,8 +74,8 @@ impl Dropped {
         self.groups.entry(main - offset).or_default().push(record);
     }
 
-    /// Forgets the records before `from`, and sorts at least `count` of the others if there are so many. Returns the revision up
-    /// to which [`Dropped::keys`] is then complete, or `None` if it has all.
+    /// Forgets the records before `from`, and sorts at least `count` of the others, or all if there are fewer. Returns
+    /// the revision up to which [`Dropped::keys`] is then complete, or `None` if it has all records.
     pub fn advance(&mut self, from: Revision, count: usize) -> Option<Revision> {
         self.prefetched.retain(|(last, _)| *last >= from);
         loop {

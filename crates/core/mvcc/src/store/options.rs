@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// A start replays so many changes in a moment.
+/// A start replays this many changes quickly.
 pub const INDEX_CHANGES_MIN_DEFAULT: u64 = 1 << 16;
 
 /// Term and index of a raft entry. Ordered by term first, like raft's logs.
@@ -29,7 +29,7 @@ pub struct Options {
     pub checksums_path: Option<PathBuf>,
     /// Where the commits keep the key index for the next start.
     pub index_path: Option<PathBuf>,
-    /// That file is not written anew before it has collected so many changes.
+    /// The key index file is not rewritten until it has collected this many changes.
     pub index_changes_min: u64,
 }
 

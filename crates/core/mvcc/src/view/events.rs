@@ -28,8 +28,9 @@ impl EventScan {
 }
 
 impl Image {
-    /// The first changes within these bounds from main revision `from` on, in revision order, and the last main revision for which
-    /// they are complete. They are at most `changes_max`. `None` if that takes a look at more than `keys_max` keys.
+    /// The first changes within these bounds from main revision `from` on, in revision order, and the last main
+    /// revision for which they are complete. Returns at most `changes_max` changes, or `None` if more than `keys_max`
+    /// keys would have to be visited.
     pub(crate) fn first_changes(
         &self,
         bounds: Bounds<'_>,

@@ -14,7 +14,7 @@ use crate::record;
 use crate::revision::Revision;
 use crate::view::image::Image;
 
-/// The memory of a sort for which nobody has reserved more.
+/// The memory that a sort uses if no more is reserved for it.
 const MEMORY_BYTES_MIN: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
 /// An upper bound for what a record in memory takes beside its key and value.
 pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;

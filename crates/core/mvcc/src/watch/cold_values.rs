@@ -1,4 +1,4 @@
-//! Previous values that watchers want, and that only the device has.
+//! Preloads the previous values that watchers want and that are *cold*, which means not in any cache.
 //!
 //! The thread of a hub also serves calls, so it must not wait for the device once for each event. It lets another thread load
 //! such values before it publishes their batch. That only saves time: [`Hub::publish`] reads whatever is still missing.
@@ -13,16 +13,16 @@ use crate::event::{Event, EventBatch};
 use crate::revision::RecordKey;
 use crate::view::View;
 
-/// Only so much is loaded ahead, because the cache has to keep it.
+/// The most bytes that are preloaded. The cache has to keep all of them.
 const BYTES_MAX: usize = 8 << 20;
 const LARGE_REVISION_EVENTS_MIN: usize = if cfg!(test) { 4 } else { 128 };
 
 /// See the module documentation.
 #[derive(Default)]
 pub struct ColdValues {
-    /// Those of each commit of the file, with their lengths.
+    /// The records to load and their lengths, grouped by commit of the file.
     records: Vec<(FileView, Vec<(RecordKey, usize)>)>,
-    /// Of all values that were looked at, since those in memory are cached too.
+    /// The size of all examined values, because the values in memory are cached too.
     bytes: usize,
 }
 

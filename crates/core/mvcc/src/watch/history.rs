@@ -12,7 +12,7 @@ use crate::view::View;
 
 /// The most index entries that a slice visits to find the changes of its target. The next slice visits them again.
 const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 12 };
-/// Small values can share their leaves with large ones. A slice reads at most so many times its size.
+/// A slice reads at most this many times its own size, because small values can share their leaves with large ones.
 const LEAF_BYTES_PER_SLICE_BYTE: usize = 4;
 
 /// The hub's thread waits for the reads of a slice, so a slice of cold records is short.
@@ -26,7 +26,7 @@ pub(super) struct TargetChanges {
 }
 
 impl TargetChanges {
-    /// The first ones from a revision on. `None` if too many keys have changed, in all or in that revision.
+    /// Finds the first changes from a revision on. `None` if too many keys have changed, in total or in that revision.
     pub fn find(view: &View, target: &WatchTarget, from: i64, config: &HubConfig) -> Option<TargetChanges> {
         let (records, to) = view.first_changes(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX)?;
         (to >= from).then_some(TargetChanges { records, from, to })
@@ -58,7 +58,7 @@ pub(super) struct HistorySlice {
 }
 
 impl HistorySlice {
-    /// Stands for revisions whose events need not be sent from a slice.
+    /// A slice without events, for revisions whose events need not be sent from a slice.
     pub fn empty(from: i64, to: i64) -> HistorySlice {
         HistorySlice { from, events: Vec::new(), to, target: None }
     }

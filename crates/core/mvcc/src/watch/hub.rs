@@ -45,8 +45,8 @@ pub struct HubConfig {
     pub slice_bytes: usize,
     /// A revision with more events is part of no slice: its responses are planned without holding it.
     pub slice_events_max: usize,
-    /// So many parked watchers of a stream resume with one slice. Its queue may be full again after a few of them, and
-    /// the work for the others is then lost. Not zero.
+    /// The number of a stream's parked watchers that resume with one slice. The queue may be full again after a few of
+    /// them, and the work for the others is then wasted. Not zero.
     pub resumed_watchers_max: usize,
 }
 
@@ -88,7 +88,7 @@ pub struct Hub {
     pub(super) raft_term: u64,
     /// Synced watchers have received the events up to this revision.
     pub(super) revision: i64,
-    /// It knows the target of each watcher, in any phase.
+    /// The hub's route, which knows the target of each watcher in any phase.
     pub(super) route: Route,
     /// Batches up to this revision were routed before the route knew all targets.
     pub(super) announced_at: i64,

@@ -1,5 +1,5 @@
-//! The keys of batches that a hub had no room for. Watchers of other keys have missed nothing, so they need no history,
-//! which may be compacted by then.
+//! Remembers the keys of batches that a hub had no room for. Watchers of other keys have missed nothing, so they don't
+//! have to read history, which may already be compacted.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -8,7 +8,7 @@ use super::router::QuietRange;
 use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
 
-/// With more, the keys are shortened, and stand for all that begin with them.
+/// If there are more keys than this, they are shortened and treated as prefixes.
 const KEYS_MAX: usize = if cfg!(test) { 4 } else { 1 << 14 };
 const KEY_BYTES_MAX: usize = 256;
 
@@ -19,7 +19,7 @@ pub struct Missed {
     pub(super) quiet: QuietRange,
     pub(super) first: i64,
     pub(super) last: i64,
-    /// Those of `prefix_len` bytes are prefixes.
+    /// Keys that are `prefix_len` bytes long are prefixes.
     keys: BTreeSet<Box<[u8]>>,
     prefix_len: usize,
 }
@@ -33,7 +33,7 @@ impl Missed {
     }
 
     pub fn add(&mut self, QuietRange(after, until): QuietRange, batch: &EventBatch) {
-        // The revisions of a snapshot come in no batch, and may concern anybody.
+        // The revisions of a snapshot arrive in no batch, and may concern any watcher.
         if after > self.last || until + 1 != batch.first_revision() {
             self.shorten_to(0);
         }

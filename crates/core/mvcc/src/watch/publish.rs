@@ -16,7 +16,7 @@ use crate::view::View;
 pub(super) type Hit = (u32, u32);
 
 impl Hub {
-    /// Passes over revisions that concern no watcher, unless a batch before them is still missing.
+    /// Skips revisions that concern no watcher, unless an earlier batch is still missing.
     pub fn skip(&mut self, QuietRange(after, until): QuietRange) {
         if self.revision >= after {
             self.revision = self.revision.max(until);
@@ -44,7 +44,8 @@ impl Hub {
         result
     }
 
-    /// In place of batches that were dropped, and in their order. The watchers that they may concern read history.
+    /// Call this in place of batches that were dropped, in their order. The watchers that they may concern then read
+    /// history.
     pub fn skip_dropped_batches(&mut self, missed: &Missed) {
         self.skip(missed.quiet);
         if missed.first > self.revision + 1 {

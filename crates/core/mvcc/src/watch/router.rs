@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use super::watcher_index::{WatchTarget, WatcherIndex};
 use crate::event::EventBatch;
 
-/// Ranges may overlap, and the applier looks at all that contain a key. So a thread with more gets every batch.
+/// A thread that watches more ranges than this gets every batch. Ranges may overlap, and the applier has to visit all
+/// ranges that contain a key.
 const RANGES_MAX: usize = if cfg!(test) { 3 } else { 256 };
 
 /// A larger batch goes to every thread with a watch, so that a new watch never waits long for the table.
@@ -20,18 +21,18 @@ const MATCHED_EVENTS_MAX: usize = if cfg!(test) { 4 } else { 1024 };
 #[derive(Debug, Default)]
 pub struct Router(Arc<Mutex<Table>>);
 
-/// The end of one thread. By default, it belongs to a router that gets no batches.
+/// One thread's end of the router. The default value belongs to a router that gets no batches.
 #[derive(Clone, Debug)]
 pub struct Route {
     table: Arc<Mutex<Table>>,
     number: u32,
 }
 
-/// No revision after the first and up to the second one concerns a hub.
+/// A range of revisions that concern no watcher of a hub: after the first number, up to and including the second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuietRange(pub(super) i64, pub(super) i64);
 
-/// Keeps the batches with changes of a key or range coming, until it is dropped.
+/// While this exists, the route receives the batches that change a key or range.
 #[derive(Debug)]
 pub struct Interest {
     route: Route,
@@ -56,9 +57,9 @@ struct RouteState {
     ranges: usize,
     /// Announcements beyond [`RANGES_MAX`].
     unindexed: usize,
-    /// It gets all batches up to this revision.
+    /// The route gets all batches up to this revision.
     awaited: i64,
-    /// The last revision of the last batch that has concerned it.
+    /// The last revision of the last batch that concerned the route.
     concerned: i64,
 }
 
@@ -79,7 +80,7 @@ impl Router {
         let mut deliver = |number: usize, route: &mut RouteState| {
             deliveries.push((number, QuietRange(std::mem::replace(&mut route.concerned, last), before)));
         };
-        // The revisions of a snapshot come in no batch, and may concern anybody.
+        // The revisions of a snapshot arrive in no batch, and may concern any watcher.
         let has_gap = batch.first_revision() != before + 1;
         let is_large = batch.events.len() > MATCHED_EVENTS_MAX;
         let mut undecided = 0;

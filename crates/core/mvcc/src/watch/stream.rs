@@ -41,7 +41,7 @@ pub(super) struct Stream {
     pub(super) memory: Option<Box<dyn QueueMemory>>,
     /// What `memory` has granted.
     granted_bytes: usize,
-    /// It has refused the last request.
+    /// Whether the last request for memory was refused.
     pub(super) lacks_memory: bool,
     /// Set when the queue is full, until it is half empty, or empty if it lacks memory.
     pub(super) full: bool,
@@ -89,7 +89,8 @@ impl Stream {
         Some(self.next_id - 1)
     }
 
-    /// Whether so many more bytes of events may be held. A small queue needs no grant, so every stream makes progress.
+    /// Whether the stream may hold `bytes` more bytes of events. A small queue needs no grant, so every stream makes
+    /// progress.
     pub(super) fn make_room(&mut self, bytes: usize, config: &HubConfig) -> bool {
         let queued = self.held_bytes + bytes;
         if queued <= config.small_bytes || queued > config.held_bytes_max {
@@ -117,8 +118,8 @@ impl Stream {
         self.queue.push_back(output);
     }
 
-    /// Stops counting the next response as queued, which [`Stream::pop`] must then take. The previous one is no longer in
-    /// use. They are apart because a response is costly to move.
+    /// Stops counting the next response as queued, which [`Stream::pop`] must then take. The previous one is no longer
+    /// in use. The two calls are separate because a response is costly to move.
     pub(super) fn release_next(&mut self, config: &HubConfig) -> Option<&mut StreamResponse> {
         if self.held_bytes + config.small_bytes <= self.granted_bytes {
             self.try_grant(self.held_bytes.next_multiple_of(config.small_bytes));

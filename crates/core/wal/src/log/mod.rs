@@ -29,9 +29,10 @@ pub const SEGMENT_BYTES: u64 = 64_000_000;
 /// The most saved bytes that are buffered until a sync, before they are written to the file.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// So much of the preallocated space is written ahead of the log, by [`Wal::zero_ahead`].
+/// The zeros that [`Wal::zero_ahead`] writes into the preallocated space after the log.
 static ZEROS: [u8; 64 << 10] = [0; _];
-/// Larger syncs would use up the zeros too soon to gain from them, and only write each block twice.
+/// Zeros are written ahead only for syncs up to this size. Larger syncs would use up the zeros too quickly to benefit,
+/// and each block would just be written twice.
 const SMALL_SYNC_BYTES_MAX: u64 = 16 << 10;
 
 /// The segment size. Only tests use another than the default.
@@ -194,8 +195,9 @@ impl Wal {
         })
     }
 
-    /// Writes zeros over the zeros that follow the log. The first write to a preallocated block changes the file's
-    /// metadata, which the sync must then write too, usually through a journal. This way, many syncs share that cost.
+    /// Explicitly writes zeros into the preallocated space after the log. The first write to a preallocated block
+    /// changes the file's metadata, which the sync must then write too, usually through a journal. Writing ahead lets
+    /// many syncs share that cost.
     fn zero_ahead(&mut self) -> Result<(), WalError> {
         let tail = self.locked.back_mut().ok_or(WalError::Stopped)?;
         if self.offset > tail.zeroed_end && self.unsynced_bytes <= SMALL_SYNC_BYTES_MAX {
@@ -261,8 +263,8 @@ impl Wal {
         self.run_unless_stopped(Wal::cut)
     }
 
-    /// Ends the segment and begins the next one. If the directory has vanished, the segment goes on instead: the member's
-    /// open files may be the last copy of its data, so it must not stop.
+    /// Ends the segment and begins the next one. If the directory has vanished, the current segment continues instead:
+    /// the member's open files may be the last copy of its data, so it must not stop.
     fn cut(&mut self) -> Result<(), WalError> {
         self.write_buffer()?;
         let tail = self.tail()?;

@@ -1,7 +1,10 @@
-//! RSA with the keys that Go's library supports and ring refuses. ring verifies with 2048 bits and more, and signs only with
-//! 2048, 3072 or 4096 bits. Authorities of old clusters have shorter keys, and some servers have longer ones.
+//! RSA signatures for key sizes that Go's library supports but the crate ring does not.
 //!
-//! As in TLS, the salt of PSS is as long as the digest.
+//! ring verifies signatures only with keys of at least 2048 bits, and signs only with keys of 2048, 3072 or 4096 bits.
+//! But the CAs of old clusters have shorter keys, and some servers have longer ones. They work with etcd, so they must
+//! work here. [`PublicKey`] verifies with short keys, and [`signing_key`] signs with keys of unusual sizes.
+//!
+//! With PSS padding, the salt is as long as the digest, as TLS requires.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -18,21 +21,21 @@ use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use crate::certificate::{der, without_zeros};
 use crate::signature::ecdsa::Sha2;
 
-/// The sizes of a modulus with which Go's library verifies, and ring doesn't.
+/// The key sizes, in bits, whose signatures Go's library verifies but ring does not.
 const VERIFYING_BITS: Range<usize> = 1024..2048;
 /// The longest public exponent that Go's library accepts.
 const EXPONENT_BITS_MAX: usize = 31;
-/// The sizes of a modulus that Go's library accepts in a handshake.
+/// The key sizes, in bits, that Go's library accepts in a handshake.
 const SIGNING_BITS: RangeInclusive<u32> = 1024..=8192;
 
-/// The encoding of a digest before it is signed.
+/// How a digest is padded before it is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Padding {
     Pkcs1,
     Pss,
 }
 
-/// A signature scheme, with its identifiers in handshakes and certificates.
+/// A signature scheme. TLS handshakes identify it by `name`, and certificates by `algorithm`.
 #[derive(Clone, Copy)]
 struct Scheme {
     name: SignatureScheme,
@@ -55,9 +58,10 @@ const SCHEMES: [Scheme; 6] = [
 pub(crate) struct PublicKey(rsa::PublicKey);
 
 impl PublicKey {
-    /// Parses the public key of a certificate. `None` if its size is not in [`VERIFYING_BITS`].
+    /// Parses the public key of a certificate. Returns `None` if its size is not in [`VERIFYING_BITS`].
     pub fn read(der: &[u8]) -> Option<PublicKey> {
-        // The library prepares its arithmetic while it parses, which would slow down every handshake with a usual key.
+        // Check the size before the crate `rsa` parses the key. Its parser precomputes values, which would slow down
+        // every handshake with a key of a common size.
         let (_, modulus, rest) = der::element(der::sequence(der)?.0)?;
         let (_, exponent, _) = der::element(rest)?;
         if !VERIFYING_BITS.contains(&bits(modulus)) || bits(exponent) > EXPONENT_BITS_MAX {
@@ -86,13 +90,13 @@ impl PublicKey {
     }
 }
 
-/// The length of a big-endian number.
+/// The number of significant bits of a big-endian number.
 fn bits(number: &[u8]) -> usize {
     let number = without_zeros(number);
     number.first().map_or(0, |first| 8 * number.len() - first.leading_zeros() as usize)
 }
 
-/// Parses a private key in PKCS #1 or PKCS #8 format. `None` if its size is not in [`SIGNING_BITS`].
+/// Parses a private key in PKCS #1 or PKCS #8 format. Returns `None` if its size is not in [`SIGNING_BITS`].
 pub(crate) fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
     let key = rsa::PrivateKey::from_pkcs8_der(der).ok().or_else(|| rsa::PrivateKey::from_pkcs1_der(der).ok())?;
     if !SIGNING_BITS.contains(&key.n().bit_width()) {

@@ -1,5 +1,8 @@
-//! Uses each member as a client would: at the given endpoints and at the URLs that it advertises. This works with
-//! members of etcd too.
+//! Tests each member the way a client uses it. One such test, at one URL, is a *trial*.
+//!
+//! A trial connects, makes a write that changes nothing, and makes a linearizable read. The members that pass are then
+//! compared: their member lists, their hashes, and whether they accept each other's tokens. Trials run at the given
+//! endpoints and at the client URLs that the members advertise. They also work with members that run etcd.
 
 use std::time::Duration;
 
@@ -21,20 +24,22 @@ use super::endpoint::{self, Answer};
 use crate::context::Context;
 use crate::maintenance::alarm::alarms;
 
-/// For each step. The steps at different members run at the same time.
+/// The timeout of each step of a trial. The trials of different members run concurrently.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Larger than a packet of any usual network, so that the way to the member is tried with large ones too.
+/// The read's key is larger than a packet on any common network, so the read also tests whether large packets reach the
+/// member.
 const READ_KEY_BYTES: usize = 4096;
-/// A hash reads all keys, and etcd is slow meanwhile.
+/// Larger databases are not hashed, because hashing reads all keys and slows etcd down.
 const HASHED_BYTES_MAX: i64 = 256 << 20;
 
-/// A member that can be used at an endpoint.
+/// A connection to a member, and the results of its trial so far.
 struct Session {
     client: Client,
     trial: Trial,
 }
 
-/// Adds the trials to the facts, which must be complete: a revision is judged by those that were told before.
+/// Runs the trials and adds their results to `facts`. Gather all other facts first: the diagnosis compares each trial's
+/// revision with the revisions that members reported earlier.
 pub async fn run(ctx: &Context, facts: &mut ClusterFacts, answers: &[(String, Answer)]) {
     let known = answers.iter().map(|(endpoint, answer)| Session {
         client: answer.client.clone(),
@@ -55,7 +60,7 @@ pub async fn run(ctx: &Context, facts: &mut ClusterFacts, answers: &[(String, An
         match tokio::time::timeout(TIMEOUT, open(client, facts, cluster_id, &trial)).await {
             Ok(Ok(session)) => Ok(use_member(facts, session).await),
             Ok(Err(error)) => Err(Trial { error, ..trial }),
-            // The URL works, and a login waits as a write does.
+            // The URL works, but the login timed out. A login waits like a write, so report it as a failed write.
             Err(_) if logs_in => Err(Trial { write: Some(endpoint::late_login()), ..trial }),
             Err(_) => Err(Trial { error: "no response in time".to_owned(), ..trial }),
         }
@@ -99,7 +104,8 @@ impl Session {
     }
 }
 
-/// The advertised URLs, unless they have been tried.
+/// The advertised client URLs that have not been tried yet, each with its member's ID. URLs that this command can't use
+/// are added to `facts.untried` instead.
 fn urls_to_try(ctx: &Context, facts: &mut ClusterFacts, known: &[Session]) -> Vec<(u64, String)> {
     let has_tls = endpoint::has_tls(ctx);
     let failed = facts.failed_endpoints.iter().map(|failed| &failed.endpoint);
@@ -127,16 +133,16 @@ fn urls_to_try(ctx: &Context, facts: &mut ClusterFacts, known: &[Session]) -> Ve
     urls
 }
 
-/// Nothing is written before it is known that the right cluster answers.
+/// Checks that the expected cluster and member answer at the URL. Nothing may be written before this check.
 async fn open(client: Client, facts: &ClusterFacts, cluster_id: u64, trial: &Trial) -> Result<Session, String> {
     let is_learner = facts.members.iter().any(|member| member.id == trial.member_id && member.is_learner);
     let header = match client.call(&methods::STATUS, StatusRequest {}).await {
         Ok(status) => status.header.unwrap_or_default(),
-        // Nobody can log in at a learner, and a member with users tells nothing without that.
+        // A learner accepts no logins, and with authentication enabled it refuses the status call without one.
         Err(error) if is_learner && lacks_login(&error) => return Ok(Session { client, trial: trial.clone() }),
         Err(error) => return Err(error.to_string()),
     };
-    // Members may have a URL in common, such as that of a load balancer.
+    // Several members may advertise the same URL, such as that of a load balancer.
     let advertises = |member: &Member| member.id == header.member_id && member.client_urls.contains(&trial.endpoint);
     if cluster_id != 0 && header.cluster_id != cluster_id {
         Err(format!("a member of another cluster answers, whose ID is {:x}", header.cluster_id))
@@ -152,7 +158,7 @@ async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
     let id = session.trial.member_id;
     let is_voter = facts.members.iter().any(|member| member.id == id && !member.is_learner);
     let lacks_leader = facts.facts.iter().any(|it| it.id == id && it.detail() >= Detail::Status && it.leader == 0);
-    // A member that is still listed has a finding of its own for that.
+    // If the member is still in the member list, another finding already reports that it has no leader.
     if lacks_leader && facts.members.iter().all(|member| member.id != id) {
         session.trial.write = Some(Attempt { error: "it has no leader".to_owned(), ..Attempt::default() });
     }
@@ -168,12 +174,13 @@ async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
     session
 }
 
-/// Lists the alarms, which goes through the log and changes nothing. Returns the revision.
+/// Commits a log entry that changes nothing, by listing the alarms. Returns the revision.
 async fn commit_entry(client: &Client) -> Result<i64, Error> {
     let before = applied_index(client).await;
     let revision = alarms(client).await?.header.unwrap_or_default().revision;
     let has_applied_entry = before.zip(applied_index(client).await).is_some_and(|(before, after)| after > before);
-    // Earlier releases of Quorate list them without an entry. A revocation always makes one, and no lease has the ID 0.
+    // Earlier releases of Quorate list alarms without a log entry. Revoking a lease always makes an entry, and no lease
+    // has the ID 0.
     if !has_applied_entry
         && let Err(error) = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id: 0 }).await
         && error.known() != Some(ClientError::LeaseNotFound)
@@ -187,8 +194,9 @@ async fn applied_index(client: &Client) -> Option<u64> {
     Some(client.call(&methods::STATUS, StatusRequest {}).await.ok()?.raft_applied_index)
 }
 
-/// A learner takes no writes, so it must apply one that a voter has taken. That is the second after the voter's own
-/// trial: a learner whose disk hangs may still apply the first.
+/// Tests the learners. A learner accepts no writes, so this writes through a voter and waits until each learner has
+/// applied the entry. The entry of the voter's own trial is not enough: a learner whose disk hangs may still apply one
+/// entry.
 async fn use_learners(facts: &ClusterFacts, voter: Option<&Session>, sessions: &mut [Session]) {
     let is_learner = |id: u64| facts.members.iter().any(|member| member.id == id && member.is_learner);
     let learners: Vec<&mut Session> =
@@ -199,7 +207,7 @@ async fn use_learners(facts: &ClusterFacts, voter: Option<&Session>, sessions: &
     };
     let await_index = async |learner: &mut Session| {
         let (client, deadline) = (timed(&learner.client), Instant::now() + TIMEOUT - 2 * RETRY_PAUSE);
-        // Without a status, as with users, nothing is known.
+        // If the status call fails, for example because authentication is enabled, the result stays unknown.
         while applied_index(&client).await.is_some_and(|applied| applied < index) {
             if Instant::now() >= deadline {
                 let error = "this learner has not applied it in time".to_owned();
@@ -212,7 +220,8 @@ async fn use_learners(facts: &ClusterFacts, voter: Option<&Session>, sessions: &
     join_all(learners.into_iter().map(await_index)).await;
 }
 
-/// One hash for each session, or none if the members compare their digests. Errs with the reason why there are none.
+/// Returns one hash for each session, or no hashes if the members compare their digests themselves. An error says why
+/// the hashes are not available.
 async fn hashes(facts: &ClusterFacts, sessions: &[&Session]) -> Result<Vec<HashKvResponse>, String> {
     let makes_digests = |id: u64| facts.facts.iter().any(|facts| facts.id == id && facts.integrity.is_some());
     if facts.members.len() < 2 || sessions.iter().all(|session| makes_digests(session.trial.member_id)) {
@@ -227,7 +236,7 @@ async fn hashes(facts: &ClusterFacts, sessions: &[&Session]) -> Result<Vec<HashK
     join_all(sessions.iter().map(hash)).await.into_iter().collect::<Result<_, _>>().map_err(|error| error.to_string())
 }
 
-/// A refusal for lack of permission shows as much as a value would.
+/// Reads a key. "Permission denied" counts as success, because it also proves that the member serves reads.
 async fn read(client: &Client, serializable: bool) -> Result<(), Error> {
     let key = "health".repeat(READ_KEY_BYTES / "health".len()).into();
     let request = RangeRequest { key, count_only: true, serializable, ..RangeRequest::default() };
@@ -241,7 +250,8 @@ fn lacks_login(error: &Error) -> bool {
     matches!(error.known(), Some(ClientError::UserEmpty | ClientError::PermissionDenied))
 }
 
-/// Also returns the revision that the request gives. `None` if this caller may not make it.
+/// Makes a request, with retries until the timeout. Returns the outcome and the revision of the response, or `None` if
+/// the caller lacks the permission for the request.
 async fn attempt(request: impl AsyncFn() -> Result<i64, Error>) -> Option<(Attempt, i64)> {
     let deadline = Instant::now() + TIMEOUT;
     let mut attempts = Attempts::default();
@@ -269,7 +279,8 @@ fn timed(client: &Client) -> Client {
     client.until(Some(Instant::now() + TIMEOUT))
 }
 
-/// One list for each session. They are empty if the members change meanwhile, since only then may they differ.
+/// Returns the IDs of the members that each session lists. If the lists differ, they are read again. If they have
+/// changed by then, a membership change explains the difference, and all returned lists are empty.
 async fn member_lists(sessions: &[&Session]) -> Vec<Vec<u64>> {
     let list = async |session: &&Session| {
         let response =
@@ -283,7 +294,7 @@ async fn member_lists(sessions: &[&Session]) -> Vec<Vec<u64>> {
     if are_equal || lists == join_all(sessions.iter().map(&list)).await { lists } else { vec![Vec::new(); lists.len()] }
 }
 
-/// For each session, the members whose tokens it refuses.
+/// For each session, the IDs of the members whose tokens it refuses.
 async fn refused_issuers(sessions: &[&Session]) -> Vec<Vec<u64>> {
     let log_in = async |session: &&Session| {
         let credentials = session.client.config().credentials.clone()?;

@@ -32,10 +32,11 @@ pub(super) fn step(tx: &WriteTx, writer: &mut Writer, first: u64, budget: Budget
     Ok(next)
 }
 
-/// Returns whether it has written. It leaves a page of zeros alone, which may be a hole that a full disk could not fill.
+/// Returns whether it wrote anything. A page of zeros is skipped, because it may be a hole in the file, which a full
+/// disk could not fill.
 fn erase_page(shared: &Shared, id: u64, page: &mut [u8]) -> Result<bool> {
     let (file, offset) = (&shared.store.file, id * page.len() as u64);
-    // A page that can't be read may have anything, and a write makes most devices replace a bad sector.
+    // An unreadable page may contain anything, so erase it. The write also makes most devices replace a bad sector.
     let is_blank = file.read_at(offset, page).is_ok_and(|len| page[..len].iter().all(|byte| *byte == 0));
     if !is_blank {
         page.fill(0);

@@ -1,7 +1,8 @@
-//! Joins the gaps of free pages, by sliding the pages between them towards the start of the file.
+//! Joins the gaps of free pages by sliding the pages between them towards the start of the file.
 //!
-//! Each step empties the next part of the file. Its pages go to the lowest free ones, which are those that the previous step
-//! has emptied. So one gap travels to the end of the file and takes in the others. Only the first step needs other room.
+//! Each step empties the next part of the file. Its pages move to the lowest free pages, which the previous step has
+//! emptied. So one gap travels to the end of the file and absorbs the others. Only the first step needs additional
+//! space.
 
 use std::ops::Range;
 
@@ -12,14 +13,15 @@ use crate::error::Result;
 use crate::read::ReadTx;
 use crate::write::{FreeList, WriteTx};
 
-/// Gaps are not worth joining if they have at most one in so many pages of the file, or at most so many pages.
+/// Gaps are not worth joining if they total at most the file's pages divided by this number. The next constant is an
+/// absolute limit.
 const PAGES_PER_TOLERATED: u64 = 32;
 const TOLERATED_PAGES_MIN: u64 = 16;
 
 /// The pages whose gaps are worth joining, if any.
 pub(super) fn worth_joining(free: &FreeList, high_water: u64) -> Option<Range<u64>> {
     let tolerated = (high_water / PAGES_PER_TOLERATED).max(TOLERATED_PAGES_MIN);
-    // All pages after the first joined gap are moved, so a few early gaps stay.
+    // Every page after the first joined gap has to move, so leave a few early gaps alone.
     let start = free.free_ids().nth((tolerated / 4) as usize)?;
     (free.free_pages() > tolerated).then_some(start..high_water)
 }

@@ -1,8 +1,8 @@
 //! Defragments a file in place, in steps between the commits. Each step is an ordinary commit.
 //!
-//! `repack` merges leaves that are partly empty. `tail` moves the last pages into free ones, and truncates the file. If the
-//! last page has more overflow pages than fit into any gap, `gaps` joins the gaps. At last, `erase` overwrites the free pages
-//! that are left. A [`Shrinker`] goes through these phases.
+//! A [`Shrinker`] goes through these phases. `repack` merges leaves that are partly empty. `tail` moves the last pages
+//! into free ones, and truncates the file. If the last page has more overflow pages than fit into any gap, `gaps` joins
+//! the gaps. Finally, `erase` overwrites the remaining free pages.
 
 mod erase;
 mod gaps;
@@ -24,13 +24,14 @@ use crate::stats::Stats;
 
 pub use tail::ShrinkResult;
 
-/// Moving ends after so many steps without a gain. Moved pages become free one commit later, so the first step gains nothing.
-/// Under constant writes, every commit leaves a few pages to move.
+/// Moving ends after this many steps without a gain. Moved pages become free one commit later, so the first step gains
+/// nothing. Under constant writes, every commit leaves a few pages to move.
 const IDLE_STEPS_MAX: u32 = 3;
-/// The steps go on beside a reader until it holds so many of the pages that they have replaced, or this part of the file.
+/// The steps continue while a reader is open, until it holds this many replaced pages, or the fraction of the file
+/// given below.
 const HELD_PAGES_MAX: u64 = 768;
 const FILE_PER_HELD: u64 = 32;
-/// A step takes at most this part of the disk's free space.
+/// A step uses at most the disk's free space divided by this number.
 const FREE_PER_GROWTH: u64 = 4;
 
 /// What follows a step.
@@ -45,7 +46,7 @@ pub enum ShrinkProgress {
 /// The limits of one step.
 #[derive(Clone, Copy)]
 struct Budget {
-    /// About so many pages are read or moved.
+    /// The approximate number of pages to read or move.
     pages: u64,
     /// The file may grow up to this high-water mark.
     high_water_max: u64,
@@ -59,7 +60,7 @@ pub struct Shrinker {
     has_checked_gaps: bool,
     /// Readers of earlier commits hold pages that the series wants to reuse or to erase. `None` before the first step.
     txid: Option<u64>,
-    /// The pages that were written since there was last no such reader.
+    /// The number of pages written since such a reader appeared.
     held_pages: u64,
     /// Whether the next step needs the pages that the last one has replaced.
     awaits_readers: bool,
@@ -69,7 +70,8 @@ pub struct Shrinker {
 #[derive(Clone, Debug)]
 enum Phase {
     Repack(repack::Position),
-    /// It only ends by a step that no reader holds up. So all that was deleted before the series is free afterwards.
+    /// This phase ends only with a step that no reader blocks. So everything that was deleted before the
+    /// defragmentation is free afterwards.
     Tail(Tail),
     /// With the pages whose gaps are not joined yet.
     Gaps(Range<u64>),
@@ -96,7 +98,7 @@ struct Tail {
 }
 
 impl Shrinker {
-    /// By so much the steps have let the file grow. Later ones return that.
+    /// The number of bytes by which the steps have grown the file. Later steps release them.
     pub fn borrowed_bytes(&self) -> u64 {
         self.borrowed_bytes
     }
@@ -138,7 +140,7 @@ impl Shrinker {
             }
             Phase::Tail(mut tail) => {
                 let result = db.shrink(budget.pages)?;
-                // What a step fails to gain beside a reader says nothing about the next one.
+                // If a reader blocked the step, its lack of gain says nothing about the next step.
                 if !is_held {
                     tail.note(&result, &db.stats());
                 }

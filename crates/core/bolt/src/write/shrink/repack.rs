@@ -10,9 +10,9 @@ use crate::read::{ReadTx, Root};
 use crate::write::tree_editor::{BucketChange, Change, PACKED_FILL_PERCENT};
 use crate::write::{Node, WriteTx};
 
-/// A step looks at so many leaves, however large they are. The last one is also the first one of the next step.
+/// The minimum number of leaves in a step, however large they are. The last one is also the first one of the next step.
 const LEAVES_MIN: usize = 4;
-/// Leaves are rewritten if that saves at least one in so many of their pages.
+/// Leaves are rewritten if that saves at least their number of pages divided by this.
 const PAGES_PER_SAVED: u64 = 32;
 
 /// The next leaf is that of this key, in the first bucket from this name on.

@@ -29,8 +29,8 @@ pub struct ShrinkResult {
     pub blocked_by_txid: Option<u64>,
 }
 
-/// A step truncates at most this many times its budget. A disk that is told to discard gigabytes at once serves no
-/// sync of the log for seconds.
+/// A step truncates at most this many times its budget. A disk that has to discard gigabytes at once blocks the log's
+/// syncs for seconds.
 const TRUNCATED_PER_MOVED: u64 = 4;
 
 impl WriteTx {
@@ -53,7 +53,7 @@ fn shrink_step(tx: WriteTx, writer: &mut Writer, budget_pages: u64) -> Result<Sh
         truncate_file(shared, writer, truncated)?;
     }
     if truncated < unused {
-        // A file system with a journal would collect the parts, and discard them all at once.
+        // Sync now. Otherwise a journaling file system would collect the truncated parts and discard them all at once.
         shared.store.file.sync_data().during("sync the length of the database")?;
     }
     let published = shared.published();

@@ -52,15 +52,15 @@ struct Branch {
 #[derive(Clone, Copy, Debug, Default)]
 struct KeyCounts {
     all: isize,
-    /// Those whose newest change is a put.
+    /// The number of keys whose newest change is a put.
     alive: isize,
     /// No key was created or deleted after this main revision, so `alive` holds for all revisions from it on.
     since: i64,
-    /// Of the keys that are alive, and their newest values.
+    /// The total size of the live keys and their newest values.
     bytes: i64,
     /// No key has changed after this main revision.
     changed: i64,
-    /// The changes in all histories. If they are as many as `alive`, no compaction can drop one.
+    /// The number of changes in all histories. If it equals `alive`, a compaction can't drop any.
     changes: isize,
 }
 

@@ -1,4 +1,4 @@
-//! Walks that leave out the subtrees in which they can find nothing.
+//! Tree walks that skip the subtrees which can't contain a match.
 
 use std::ops::ControlFlow;
 
@@ -9,9 +9,9 @@ use crate::index::key_history::KeyHistory;
 /// The keys that a search must visit. It may visit their neighbours too.
 #[derive(Clone, Copy, Debug)]
 pub enum Wanted {
-    /// Those with a change after this main revision.
+    /// Keys with a change after this main revision.
     ChangedAfter(i64),
-    /// Those of which a compaction may drop something: an older change, or a tombstone.
+    /// Keys of which a compaction may drop an older change or a tombstone.
     Compactable,
 }
 

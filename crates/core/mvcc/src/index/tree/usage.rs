@@ -6,14 +6,14 @@ use super::scan::positions;
 use super::{Bounds, Node, Tree, pair_bytes};
 use crate::index::common_prefix_len;
 
-/// As `writes_after`: counts no writes, and visits no leaf for them.
+/// A value for `writes_after` that counts no writes, so that no leaf is visited for them.
 pub const NO_WRITES: i64 = i64::MAX;
 
 /// What some keys use at present.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     pub keys: i64,
-    /// Of the keys and their values, without history.
+    /// The size of the keys and their values, without history.
     pub bytes: i64,
     /// Puts and deletions after the revision that the caller has named.
     pub writes: i64,

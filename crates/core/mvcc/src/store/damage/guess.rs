@@ -1,7 +1,7 @@
-//! Guesses the records of an unreadable leaf from the puts in a log. Only a guess that a checksum proves counts.
+//! Reconstructs the records of an unreadable leaf from the puts in a log. A guess is used only if a checksum proves it.
 //!
-//! Entries of a log have no revisions, and any of them may have been refused. So the key index or the damaged bytes say which
-//! records there were, and the log only supplies their values.
+//! Log entries have no revisions, and any of them may have been refused. So the key index or the damaged bytes
+//! determine which records existed, and the log only supplies their values.
 
 use bolt::ReadTx;
 use bytes::Bytes;
@@ -20,12 +20,12 @@ pub(super) struct Guesser<'a> {
 }
 
 impl Guesser<'_> {
-    /// For a leaf of which nothing may be left. `changes` are those that the index has in its range.
+    /// Guesses a leaf that may be entirely lost. `changes` are the changes that the index has in its range.
     pub fn by_index(&self, hole: &Hole, index: &Index, changes: &[(Bytes, Change)]) -> Option<Vec<Record>> {
         self.guess(index, changes, &hole.unchecked_records()).filter(|records| hole.had(self.tx, records))
     }
 
-    /// For all missing records at once, if their leaves are unknown. `sum` is the sum over their hashes.
+    /// Guesses all missing records at once, if their leaves are unknown. `sum` is the sum of their hashes.
     pub fn by_sum(&self, index: &Index, changes: &[(Bytes, Change)], sum: u64) -> Option<Vec<Record>> {
         self.guess(index, changes, &[]).filter(|records| sum_of(records) == sum)
     }
@@ -46,7 +46,8 @@ impl Guesser<'_> {
         changes.iter().map(guess).collect()
     }
 
-    /// For a leaf in which only values are damaged: takes the most similar one of the log for all records, or for one.
+    /// Guesses a leaf in which only values are damaged. It tries the most similar values from the log, for all records
+    /// or for a single one.
     pub fn by_similarity(&self, hole: &Hole) -> Option<Vec<Record>> {
         let unchecked = hole.unchecked_records();
         let closest: Vec<Record> = unchecked

@@ -1,7 +1,8 @@
 //! Pages of the `key` bucket that can't be read (docs/formats/checksums.md, "Damaged records").
 //!
-//! Nothing of such a page is used unless checksums prove it. The store keeps such a page until a compaction drops its damaged
-//! records ([`sweep`]), and can start meanwhile ([`start`]). Other damage needs a copy of what is left ([`salvage`]).
+//! Nothing from such a page is used unless checksums prove it. The store keeps the page until a compaction drops its
+//! damaged records ([`sweep`]), and can start in the meantime ([`start`]). For other damage, the intact data has to be
+//! copied to a new file ([`salvage`]).
 
 mod guess;
 pub(super) mod salvage;
@@ -23,7 +24,8 @@ use crate::store::digest::{hash_of_crc, index_hash, record_hash};
 
 /// After all revisions.
 const NEVER: Revision = Revision::first_of(i64::MAX);
-/// For each half of the holes in [`divide`]. A wrong combination then has the right sum in less than one of 2^32 searches.
+/// The most combinations that [`divide`] tries for each half of the holes. With this limit, a wrong combination has the
+/// right sum in fewer than one of 2^32 searches.
 const COMBINATIONS_MAX: usize = 1 << 16;
 
 /// An unreadable page, and the revisions that it may hide.
@@ -166,7 +168,7 @@ fn changes_within(index: &Index, is_wanted: impl Fn(Revision) -> bool) -> Vec<(B
     found
 }
 
-/// What the sound records of a key say about a put that a damaged record spells.
+/// How a put from a damaged record fits the intact records of its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fit {
     /// It fills the gap before a later change of that key.

@@ -1,4 +1,4 @@
-//! Copies all that is intact in a damaged database to a new one, and says what is missing there.
+//! Copies everything intact from a damaged database to a new one, and reports what is missing.
 //!
 //! A lost put whose key is known becomes a put of [`LOST_VALUE`]. So no older value takes its place, and later entries of the
 //! log find the revisions and versions that they expect. The caller deletes the keys that keep this value.
@@ -47,7 +47,7 @@ pub struct Salvaged {
     pub lost_puts: Vec<(Bytes, i64)>,
     /// Revisions in which changes of unknown keys may be lost. The last may end with `i64::MAX`.
     pub lost_revisions: Vec<RangeInclusive<i64>>,
-    /// Keys that the damaged bytes of those revisions spell. The names may be wrong.
+    /// The keys decoded from the damaged bytes of those revisions. The names may be wrong.
     pub suspected_keys: Vec<Bytes>,
     /// Existing keys that those revisions may have changed or deleted.
     pub doubtful_keys: Vec<Bytes>,
@@ -76,7 +76,7 @@ pub struct DamagedFile {
 }
 
 impl DamagedFile {
-    /// It may cut or remove the key index file, so `disk` should keep its changes to itself.
+    /// Opening may truncate or remove the key index file, so `disk` should not pass writes on to the real files.
     pub fn open(disk: &Arc<dyn Disk>, db: &Path, checksums: &Path, index: &Path) -> Result<DamagedFile> {
         let open = |previous_commit| {
             let checksums = Some(checksums.to_owned());
@@ -337,7 +337,7 @@ impl NewFile {
         self.put(Bucket::Key.name().as_bytes(), Bytes::copy_from_slice(key.to_bytes().as_slice()), record)
     }
 
-    /// Of a deletion, nothing is lost. Nor of the record without a key that raises the revision.
+    /// Nothing is lost for a deletion, or for the keyless record that raises the revision.
     fn put_lost(&mut self, key: &Bytes, change: Change, lease: i64, salvaged: &mut Salvaged) -> Result<()> {
         let record_key = RecordKey { revision: change.revision, tombstone: change.is_tombstone() };
         if record_key.tombstone || key.is_empty() {

@@ -1,8 +1,8 @@
 //! How a sweep gets past a page that it can't read.
 //!
-//! The index tells which records of the page the compaction drops. If it keeps no put there, the whole page goes. Otherwise the
-//! puts that stay must be proven. If they aren't, the sweep fails at this page: it must not go on, because it could delete a
-//! later tombstone and leave the put before it.
+//! The index says which records of the page the compaction drops. If it keeps no put there, the whole page is removed.
+//! Otherwise the remaining puts must be proven by checksums. If they aren't, the sweep fails at this page. It must not
+//! continue, because it could delete a later tombstone and leave the put before it.
 
 use bytes::Bytes;
 
@@ -30,7 +30,8 @@ impl Store {
         self.image.layers.overlays().any(|overlay| overlay.stand_in().is_some())
     }
 
-    /// Must precede the first records of a sweep. The cache can hide damage from a sweep, and its commit would then fail.
+    /// Call this before a sweep reads its first records. The cache can hide damage from a sweep, whose commit would
+    /// then fail.
     pub(in crate::store) fn survey_known_damage(&mut self) -> Result<()> {
         let tx = self.image.layers.file.tx();
         self.sweeper.survey.take_if(|survey| !survey.holes.iter().all(|hole| hole.page.is_in_use(tx)));
@@ -136,7 +137,7 @@ impl Store {
         survey.holes.retain(|other| other.page.id != hole.page.id);
         survey.hidden_sum = survey.hidden_sum.wrapping_sub(hole_sum.unwrap_or(remaining_sum));
         let is_last = survey.holes.is_empty();
-        // If more than values is damaged, the sum is wrong, and proves nothing until the last hole makes up for that.
+        // If more than values is damaged, this sum is wrong. It proves nothing until the last hole corrects it.
         let index_sum = if is_last { survey.hidden_index_sum } else { index_sum_of(&hole.unchecked_records()) };
         survey.hidden_index_sum = survey.hidden_index_sum.wrapping_sub(index_sum);
         self.note.index_sum = self.note.index_sum.wrapping_sub(index_sum).wrapping_add(index_sum_of(remaining));
@@ -146,7 +147,7 @@ impl Store {
         }
     }
 
-    /// The last hole takes the excess of the earlier ones with it.
+    /// The last hole also subtracts what was left over from the earlier holes.
     fn subtract_hidden(&mut self, sum: u64, is_last: bool) {
         self.note.sum = self.note.sum.wrapping_sub(sum);
         self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(sum);

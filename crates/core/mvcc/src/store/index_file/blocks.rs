@@ -56,7 +56,7 @@ impl BlockWriter {
         self.file.write_all_at(self.offset, &self.block)?;
         let start = self.offset;
         self.offset += self.block.len() as u64;
-        // The system would write hundreds of megabytes at once, and stall the syncs of the log.
+        // Otherwise the system would write hundreds of megabytes at once, and stall the syncs of the log.
         if start / BLOCK_BYTES as u64 != self.offset / BLOCK_BYTES as u64 {
             self.file.start_write_back();
         }

@@ -1,4 +1,4 @@
-//! The key index file (docs/formats/key-index.md): what a start would otherwise read the whole database for.
+//! The key index file (docs/formats/key-index.md). It saves a start from reading the whole database to build the index.
 //!
 //! The file has a base, which describes one commit of the database, and an entry for each later commit. It is only a
 //! cache. Unless it reaches the database's last commit, the store rebuilds the index from the records. It is therefore
@@ -24,22 +24,22 @@ const KEY: u64 = 1;
 const KEYS_END: u64 = 2;
 const COMMIT: u64 = 3;
 
-/// A start takes about as long for so many page ids as for one change of a key.
+/// A start takes about as long to read this many page ids as to read one change of a key.
 const PAGES_PER_CHANGE: u64 = 8;
 
-/// What a start has to do for the two parts of a file, in changes of keys.
+/// The work that a start has with the two parts of a file, measured in changes of keys.
 #[derive(Clone, Copy, Default)]
 struct Weights {
     base: u64,
     entries: u64,
 }
 
-/// Of the file that is written to replace the one at `path`.
+/// The path of the new file that will replace the one at `path`.
 fn next_path(path: &Path) -> PathBuf {
     path.with_added_extension("tmp")
 }
 
 fn remove(disk: &dyn Disk, path: &Path) {
-    // A file that stays only takes space: each start checks it.
+    // If the removal fails, the file only wastes space, because each start validates it.
     let _stays = disk.remove_file(path);
 }

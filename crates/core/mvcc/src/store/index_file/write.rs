@@ -1,7 +1,8 @@
 //! Keeps the key index file current, on the thread of the commits.
 //!
-//! When the entries have become many, a new file is written beside the old one, some keys after each commit. These come
-//! from the index of that commit, without the changes that the entries have. So no old index has to stay in memory.
+//! Once the file has many entries, a new file is written beside the old one, a few keys after each commit. These keys
+//! come from the index of that commit, without the changes that the new file's entries contain. So no old index has to
+//! stay in memory.
 
 use std::io;
 use std::path::PathBuf;
@@ -58,7 +59,7 @@ struct Files {
     /// Of the last commit that was recorded.
     fingerprint: Bytes,
     weight: u64,
-    /// After a failure, so many changes are committed before the next attempt.
+    /// After a failure, the next attempt waits until this many changes are committed.
     pause: u64,
 }
 
@@ -151,7 +152,7 @@ impl IndexFile {
         Ok(NextFile { file: OpenFile { out, weights }, revision, from: Vec::new(), previous: Vec::new() })
     }
 
-    /// A failure only makes the next start slower. The files go, since the disk may need their space.
+    /// A failure only makes the next start slower. The files are removed, because the disk may need their space.
     fn give_up(&self, files: &mut Files, error: &io::Error) {
         tracing::warn!(path = %self.path.display(), %error, "failed to save key index");
         *files = Files { pause: self.weight_min, ..Files::default() };
