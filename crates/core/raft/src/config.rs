@@ -24,7 +24,7 @@ pub struct Config {
     /// Ticks without a leader after which a follower campaigns. The actual timeout is random for each term, from
     /// `election_ticks..2 * election_ticks`. Must be greater than `heartbeat_ticks`.
     pub election_ticks: usize,
-    /// Ticks by which this member campaigns later, so that others win if they can. It votes as early as ever.
+    /// Extra ticks before this member campaigns, so that others win if they can. Its votes are not delayed.
     pub campaign_delay_ticks: usize,
     /// Ticks between heartbeats.
     pub heartbeat_ticks: usize,

@@ -21,13 +21,13 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Takes the new state of a key, which is `None` after a deletion. Returns the instance that it belongs to, and
-    /// why the key is ignored, if it is.
+    /// Applies the new state of a key, which is `None` after a deletion. Returns the instance that the key belongs to,
+    /// and the reason if the key is ignored.
     pub fn apply(&mut self, key: &[u8], pair: Option<&KeyValue>) -> (Option<InstanceId>, Option<String>) {
         let (id, outcome) = match Key::parse(key) {
             Ok(Key::Instance(id)) => (Some(id.clone()), self.apply_instance(id, pair)),
             Ok(Key::Heartbeat(id)) => {
-                // Without a lease, as after an import, it would never end.
+                // A heartbeat key without a lease, as after an import, would never expire.
                 match pair.filter(|pair| pair.lease != 0) {
                     Some(_) => self.heartbeats.insert(id.clone()),
                     None => self.heartbeats.remove(&id),
@@ -61,7 +61,7 @@ impl Catalog {
         self.heartbeats.contains(id)
     }
 
-    /// For the doctor. A service whose instances are all new or in maintenance has not failed.
+    /// The facts for the doctor. A service whose instances are all new or in maintenance does not count as failed.
     pub fn facts(&self, zones: Option<&Zones>, checker: Option<&Checker>) -> ServiceFacts {
         let invalid_keys = self.invalid.len() + zones.map_or(0, |zones| zones.invalid_keys().len());
         let invalid = self.invalid.iter().cloned().chain(zones.into_iter().flat_map(Zones::invalid_keys));

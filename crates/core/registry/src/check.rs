@@ -1,4 +1,4 @@
-//! A health check as it is written, and as it is run.
+//! A health check in two forms: as the user specifies it, and as it is run.
 
 use crate::names::{Host, split_address};
 use crate::quoted;
@@ -96,7 +96,7 @@ impl Check {
         Ok(Check {
             probe,
             interval_ms,
-            // Two members wait in turn, and both should be done within the interval.
+            // Two members may run the check one after the other, and both should finish within the interval.
             timeout_ms: timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT.min(interval_ms / 2)),
             failures: if spec.failures == 0 && !is_ttl { FAILURES_DEFAULT } else { spec.failures.max(1) },
             successes: spec.successes.max(1),
@@ -128,8 +128,8 @@ fn millis(what: &str, text: &str, range: RangeInclusive<u64>) -> Result<Option<u
 }
 
 impl Endpoint {
-    /// Takes `SCHEME`, `SCHEME:/PATH` or `SCHEME://[HOST][:PORT]/PATH`. What is left out is that of the instance,
-    /// except that a URL of HTTP with a host has the usual port.
+    /// Parses `SCHEME`, `SCHEME:/PATH` or `SCHEME://[HOST][:PORT]/PATH`. Omitted parts come from the instance, except
+    /// that an HTTP URL with a host defaults to the standard port.
     fn parse(target: &str, own_host: &Host, own_port: u16) -> Result<Endpoint, String> {
         let wrong = || {
             let forms =
@@ -166,7 +166,7 @@ impl Endpoint {
         Ok(Endpoint { protocol, is_tls, host, port, path: format!("/{}", path.strip_prefix('/').unwrap_or(path)) })
     }
 
-    /// Errs if no call could ever be sent. Records that were stored with such a host stay valid.
+    /// Fails if no call could ever be sent to this host. Records that were already stored with such a host stay valid.
     pub fn check_sendable(&self) -> Result<(), String> {
         let Host::Name(name) = &self.host else { return Ok(()) };
         let is_refused = |label: &str| label.starts_with('-') || (self.is_tls && label.ends_with('-'));
@@ -179,7 +179,7 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Where the header `Location` of a response leads.
+    /// The endpoint to which the `Location` header of a response points.
     pub fn redirected(&self, location: &str) -> Result<Endpoint, String> {
         let scheme = if self.is_tls { "https" } else { "http" };
         let own = format!("{scheme}://{}", self.host.with_port(self.port));
@@ -191,7 +191,7 @@ impl Endpoint {
             Some(("", _)) => format!("{own}{file}{location}"),
             _ => format!("{own}{}/{location}", file.rsplit_once('/').map_or("", |(folder, _)| folder)),
         };
-        // Servers send spaces and other letters as they are, and browsers escape them.
+        // Servers send spaces and non-ASCII letters unescaped, and browsers escape them.
         let url = utf8_percent_encode(&url, ESCAPED).to_string();
         let next = Endpoint::parse(&url, &self.host, self.port).ok().filter(|next| next.protocol == Protocol::Http);
         let next = next.ok_or_else(|| format!("the redirect to {} is not a URL of HTTP", quoted(location)))?;

@@ -1,7 +1,7 @@
 //! Copies of healthy instances in the layouts of other programs, at `PREFIX/SERVICE/ID`.
 //!
-//! A copy has no lease: whoever renews a lease needs the permission for all its keys. It is marked instead, and keys
-//! without the mark are never changed.
+//! A copy has no lease, because a client that renews a lease needs the permission for all its keys. Instead, each copy
+//! carries a mark, and keys without the mark are never changed.
 
 use crate::{Instance, InstanceId, ServiceFilter, Write};
 use proto::mvccpb::KeyValue;
@@ -41,8 +41,9 @@ impl Export {
         self.services.contains(id.service()) && !copy.value.ends_with(MARK.as_bytes())
     }
 
-    /// What makes the copy agree with the instance. `revision` is the `mod_revision` of the instance's key, also if
-    /// that is invalid. Other services are left alone, so members with different lists don't undo each other's work.
+    /// The write that makes the copy match the instance. `revision` is the `mod_revision` of the instance's key, even
+    /// if its value is invalid. Other services are left alone, so that members with different lists don't undo each
+    /// other's writes.
     pub fn write(
         &self,
         id: &InstanceId,

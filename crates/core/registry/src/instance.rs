@@ -10,7 +10,7 @@ pub const OUTPUT_BYTES_MAX: usize = 256;
 const CHANGES_MAX: usize = 5;
 /// Of tags and metadata together.
 const TEXT_BYTES_MAX: usize = 32 << 10;
-/// Holds any valid record, with all characters escaped. Larger values are not parsed.
+/// Large enough for any valid record, even with all characters escaped. Larger values are not parsed.
 const VALUE_BYTES_MAX: usize = 256 << 10;
 
 /// The value of an instance's key, as JSON.
@@ -135,8 +135,8 @@ impl Instance {
         is_same_check && (&self.host, self.port) == (&old.host, old.port)
     }
 
-    /// Takes the place of `old`. A program that registers itself again must neither end its maintenance, nor drop out
-    /// until its next check.
+    /// Prepares this instance to replace `old`. If a program registers itself again, that must neither end its
+    /// maintenance nor make it unavailable until its next check.
     pub fn replacing(mut self, old: &Instance) -> Instance {
         if self.continues(old) {
             self.record.changes.clone_from(&old.record.changes);

@@ -55,7 +55,7 @@ impl Write {
     }
 }
 
-/// The same on all members and in all releases, since they divide the checks by it.
+/// A hash that must be the same on all members and in all releases, because they use it to divide the checks.
 fn hash(parts: &[&[u8]]) -> u64 {
     use std::hash::Hasher;
     let mut hasher = fnv::FnvHasher::default();

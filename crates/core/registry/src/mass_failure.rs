@@ -1,4 +1,5 @@
-//! Whether so many checks fail that the members are more likely to be blind than the instances to be gone.
+//! Detects mass failures. If very many checks fail, it is more likely that the members can't reach the instances than
+//! that the instances are gone, so removals are held back.
 //!
 //! Calls and heartbeats go in opposite directions, so the success of one kind says nothing about the other.
 
@@ -7,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::{Check, Instance, Probe, Status};
 
 const CRITICAL_MIN: usize = 3;
-/// One in so many.
+/// A mass failure needs at least one in this many instances to be critical.
 const CRITICAL_SHARE_MIN: usize = 3;
 /// The time that a question to another member and its answer take.
 const CONFIRMATION_MS: u64 = 500;
@@ -29,15 +30,17 @@ struct Tally {
     checked: usize,
     passing: usize,
     critical: usize,
-    /// The critical ones that have a time until deregistration.
+    /// The number of critical instances that have a time until deregistration.
     removable: usize,
     /// The number of instances by the longest time that they take to become critical.
     by_detection_ms: BTreeMap<u64, usize>,
-    /// So many have been critical, and none has recovered since. Instances that leave prove nothing about the others.
+    /// Whether enough instances for a mass failure have been critical, and none has recovered since. Instances that
+    /// leave prove nothing about the others.
     has_mass_failure: bool,
-    /// Instances were critical before this member knew them, and none is passing. They may be what a mass failure has left.
+    /// Whether instances were already critical when this member learned of them, and none is passing. They may be left
+    /// over from a mass failure.
     has_inherited_failure: bool,
-    /// When something has last stopped the removals.
+    /// The last time at which removals were held back.
     held_ms: u64,
 }
 
@@ -56,13 +59,14 @@ impl Holds {
             tally.add(check, instance.status(), step);
             tally.has_inherited_failure |= old.is_none() && instance.status() == Status::Critical;
             tally.has_mass_failure &= !has_recovered;
-            // A member that catches up takes the whole failure between two steps of its clock.
+            // A member that is catching up may see the whole failure between two steps of its clock.
             tally.has_mass_failure |= old.is_some() && step > 0 && tally.critical >= tally.mass_failure_threshold();
         }
     }
 
-    /// When the silence of an instance that has been critical since this time counts against it. If another instance of the
-    /// service is passing then, it has answered after that time. `None` if none is passing: the network may have failed.
+    /// The time from which the silence of an instance counts as its own failure, given the time when it became
+    /// critical. This needs another instance of the service that is passing then, and so has answered in the meantime.
+    /// `None` if no instance is passing, because the network may have failed.
     pub fn silence_confirmed_ms(&self, service: &str, critical_since_ms: u64) -> Option<u64> {
         let ((name, quickest_ms), _) = self.reached.range((service.to_owned(), 0)..).next()?;
         (name == service).then_some(critical_since_ms.max(self.calls.held_ms) + quickest_ms + CHANGE_MS)
@@ -73,7 +77,7 @@ impl Holds {
         [&self.calls, &self.heartbeats].iter().filter(|tally| tally.holds()).map(|tally| tally.removable).sum()
     }
 
-    /// Notes the time if removals are held now. Returns whether any are.
+    /// Records the time if removals are currently held back. Returns whether any are.
     pub fn advance(&mut self, now_ms: u64, holds_all: bool) -> bool {
         for tally in [&mut self.calls, &mut self.heartbeats] {
             tally.has_mass_failure =
@@ -86,8 +90,8 @@ impl Holds {
         holds_all || self.held_removals() > 0
     }
 
-    /// When an instance may be removed that has been critical since this time. If its failure was the first sign of a mass
-    /// failure, slower checks have shown that by then.
+    /// The time at which an instance may be removed, given the time when it became critical. If its failure was the
+    /// first sign of a mass failure, the slower checks will have revealed that by then.
     pub fn removal_ms(&self, check: &Check, critical_since_ms: u64) -> Option<u64> {
         let (tally, failing_ms) = match check.probe {
             Probe::Call(_) => (&self.calls, check.interval_ms * u64::from(check.failures - 1)),
@@ -131,7 +135,7 @@ impl Tally {
 /// The longest time that an instance takes to become critical.
 fn detection_ms(check: &Check) -> u64 {
     match check.probe {
-        // Two members wait for each failure in turn, and the rounds that begin meanwhile are left out.
+        // For each failure, two members wait one after the other, and rounds that begin in the meantime are skipped.
         Probe::Call(_) => {
             let failure_ms = 2 * check.timeout_ms + CONFIRMATION_MS;
             let pause_ms = failure_ms.next_multiple_of(check.interval_ms);

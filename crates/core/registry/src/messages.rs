@@ -25,7 +25,7 @@ impl From<&Change> for ServiceChange {
 }
 
 impl Instance {
-    /// Takes what a client may set: neither health nor maintenance.
+    /// Converts the fields that a client may set, which exclude health and maintenance.
     pub fn from_message(message: ServiceInstance) -> Result<Instance, String> {
         let ServiceInstance { service, id, address, port, tags, weight, lease, .. } = message;
         let mut meta = BTreeMap::new();

@@ -26,7 +26,7 @@ impl InstanceId {
         InstanceId::new(service, id)
     }
 
-    /// An ID that somebody has typed. An address stands for the ID that it gets if it is registered without one.
+    /// Parses an ID that a user has typed. An address stands for the default ID of an instance with that address.
     pub fn typed_id(word: &str) -> Result<String, String> {
         match split_address(word)? {
             (host, Some(port)) => Ok(InstanceId::default_id(&Host::parse(host)?, port)),
@@ -176,7 +176,7 @@ pub fn split_address(text: &str) -> Result<(&str, Option<u16>), String> {
     Ok((host, Some(port.ok_or_else(wrong)?)))
 }
 
-/// Names of services. One that ends with `*` stands for all that begin so.
+/// Names of services. A name that ends with `*` matches all names with that prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceFilter(Vec<String>);
 

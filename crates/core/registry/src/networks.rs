@@ -5,8 +5,8 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-/// What leads to the member's own machine, to the metadata service of a cloud, or through a translator to any IPv4
-/// address. A wider network does not include these: the operator must name one that lies within them.
+/// Addresses that lead to the member's own machine, to a cloud's metadata service, or through a translator to any IPv4
+/// address. Permitting a wider network does not permit these: the operator must name a network that lies within them.
 static SENSITIVE: LazyLock<Networks> = LazyLock::new(|| {
     let own = ["127.0.0.0/8", "::/96", "169.254.0.0/16", "fe80::/10"];
     let clouds = ["100.100.100.200", "168.63.129.16", "fd00:ec2::/32", "fd20:ce::254"];
@@ -44,7 +44,7 @@ impl Networks {
     /// Errs unless a check may connect to the address.
     pub fn permit_check(&self, address: IpAddr) -> Result<(), String> {
         let address = address.to_canonical();
-        // Linux takes the unspecified address for its own.
+        // Linux treats the unspecified address as its own.
         let is_host = !address.is_unspecified()
             && !address.is_multicast()
             && !matches!(address, IpAddr::V4(v4) if v4.is_broadcast() || v4.octets()[0] == 0);

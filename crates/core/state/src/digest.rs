@@ -10,14 +10,14 @@ use proto::quoratepb::StateDigest;
 use crate::command::Command;
 use crate::state::State;
 
-/// Indexes with more trailing zero bits share the last place.
+/// Indexes with more trailing zero bits share the last slot.
 const EARLIER_MAX: usize = 24;
 
 #[derive(Default)]
 pub(crate) struct Digests {
-    /// By the number of trailing zero bits of the index. An index of 0 marks an empty place.
+    /// Indexed by the number of trailing zero bits of the log index. A log index of 0 marks an empty slot.
     earlier: [StateDigest; EARLIER_MAX],
-    /// Of the last entry; `None` before the first one.
+    /// The digests of the tables after the last entry; `None` before the first one.
     tables: Option<TableDigests>,
 }
 

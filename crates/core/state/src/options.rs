@@ -31,7 +31,7 @@ pub struct StateOptions {
     pub checksums_path: Option<PathBuf>,
     /// The key index file.
     pub index_path: Option<PathBuf>,
-    /// That file is not written anew before it has collected so many changes.
+    /// The key index file is not rewritten until it has collected this many changes.
     pub index_changes_min: u64,
     /// The id of this member.
     pub member_id: u64,
@@ -39,8 +39,8 @@ pub struct StateOptions {
     pub v2_snapshot: Option<V2Snapshot>,
     /// Raft's configuration at that snapshot, if known. Used if the v2 tree is the source of membership.
     pub snapshot_conf_state: Option<ConfState>,
-    /// Whether empty entries will stand in for some that the database has applied. The v2 tree then can't catch up, so the
-    /// database is the source of membership at any storage version, if raft's configuration confirms it.
+    /// Whether empty entries will replace some that the database has applied. The v2 tree then can't catch up, so the
+    /// database is the source of membership at any storage version, provided that raft's configuration confirms it.
     pub has_lost_entries: bool,
     /// The release that this member reports. Limits the storage keys that it writes.
     pub compat_version: Version,

@@ -103,7 +103,8 @@ impl BucketStore {
         }
     }
 
-    /// Some services that speak S3 ignore the condition and overwrite. A deposed writer would damage the archive there.
+    /// Tests that the service honours the condition. Some S3-compatible services ignore it and overwrite, so a former
+    /// writer would damage the archive there.
     fn probe(&self) -> Result<(), StoreError> {
         // the first attempt may be the one that creates the object
         for _ in 0..2 {

@@ -13,7 +13,7 @@ const REQUEST_TEXT: &str = "Error performing ";
 const MESSAGE_CHARS_MAX: usize = 200;
 /// Paths at which the machines of the three clouds hand out credentials.
 const METADATA_PATHS: [&str; 3] = ["/latest/", "/computeMetadata/", "/metadata/identity/"];
-/// Refusals that pass: a slow upload, and temporary credentials that the client will renew.
+/// Transient refusals: a slow upload, and temporary credentials that the client will renew.
 const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "ExpiredToken", "TokenRefreshRequired"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +104,7 @@ fn request_url(text: &str) -> Option<reqwest::Url> {
     request.split(' ').nth(1)?.parse().ok()
 }
 
-/// The address tells the service from a bucket that is named `latest`.
+/// The address distinguishes the metadata service from a bucket that is named `latest`.
 fn is_metadata_service(url: &reqwest::Url) -> bool {
     let is_local = url.host_str().is_some_and(|host| host.starts_with("169.254.") || host.ends_with(".internal"));
     url.path() == "/latest/api/token" || (is_local && METADATA_PATHS.iter().any(|path| url.path().starts_with(path)))

@@ -23,7 +23,7 @@ const INCOMING: &str = ".incoming";
 /// The age at which a file in `INCOMING` counts as left by a crash. Removing one too early only fails its creation.
 const LEFTOVER_AGE: Duration = Duration::from_secs(3600);
 
-/// A share that hangs must not keep a member from starting.
+/// A network share that hangs must not keep a member from starting.
 const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct FolderStore {
@@ -49,7 +49,8 @@ impl FolderStore {
         check_name(name).map(|()| self.root.join(name))
     }
 
-    /// While a share is unmounted, its objects would seem lost, and new ones would land on the disk below it.
+    /// Checks that the network share is still mounted. Otherwise its objects would seem lost, and new ones would be
+    /// written to the disk below the mount point.
     fn check_mount(&self) -> Result<(), StoreError> {
         let is_mount_point = |path: &&Path| {
             let found = statx(CWD, *path, AtFlags::empty(), StatxFlags::TYPE);
@@ -78,7 +79,7 @@ impl FolderStore {
             Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => false,
             Err(failure) => return Err(failure.error),
         };
-        // Also for an existing file or folder: whoever made it may have ended before the sync.
+        // Sync even if the file or directory already existed, because its creator may have stopped before the sync.
         path.ancestors().skip(1).take_while(|folder| folder.starts_with(&self.root)).try_for_each(sync_folder)?;
         Ok(is_new)
     }

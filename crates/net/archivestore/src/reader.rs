@@ -11,7 +11,7 @@ use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// A store that has never answered gets less time: its address is probably wrong.
+/// A store that has never answered gets a shorter timeout, because its address is probably wrong.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -29,7 +29,7 @@ struct Reader {
 #[derive(Default)]
 struct Ahead {
     reads: BTreeMap<String, JoinHandle<Result<Bytes, StoreError>>>,
-    /// More reads begin when no more than so many are left.
+    /// More reads are started once at most this many are left.
     refill_at: usize,
 }
 

@@ -70,7 +70,7 @@ pub(crate) struct Clients {
 #[derive(Clone, PartialEq, Eq)]
 struct Inputs {
     files: Vec<Option<Vec<u8>>>,
-    /// Buckets with Object Lock need checksums, which some makers refuse.
+    /// Buckets with Object Lock need checksums, but some vendors refuse them.
     sends_checksums: bool,
 }
 
@@ -139,7 +139,7 @@ fn client(location: &BucketLocation, variables: &Variables, sends_checksums: boo
 }
 
 fn s3(location: &BucketLocation, variables: &Variables, sends_checksums: bool) -> Result<Client, String> {
-    // Not every maker implements the request that deletes many objects.
+    // Not every vendor implements the request that deletes many objects.
     let mut builder = AmazonS3Builder::new().with_client_options(client_options()).with_disable_bulk_delete(true);
     if sends_checksums {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);

@@ -1,4 +1,4 @@
-//! What variables are for, for those who prepare them for another machine.
+//! Describes the environment variables, for tools that prepare them for another machine.
 
 use crate::Variables;
 use crate::location::{Location, Service};

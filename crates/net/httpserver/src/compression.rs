@@ -20,7 +20,7 @@ static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GZIP: &str = "gzip";
 /// Longer messages are compressed on a blocking thread, so that they do not delay other calls.
 const INLINE_BYTES_MAX: usize = 64 << 10;
-/// While a message is compressed, it is in memory so many times at most.
+/// The most copies of a message that are in memory while it is compressed.
 const COPIES: usize = 3;
 
 /// A decoding error, with the text of grpc-go.
@@ -169,7 +169,7 @@ pub struct GzipBody<B> {
     input: Bytes,
     /// An incomplete message.
     buffer: BytesMut,
-    /// How much is missing of a message that passes.
+    /// The remaining bytes of a message that is passed on uncompressed.
     passing_bytes: usize,
     compressing: Option<JoinHandle<Bytes>>,
     memory: Charge,

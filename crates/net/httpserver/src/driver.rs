@@ -31,7 +31,7 @@ const SLICES_MAX: usize = 32;
 /// With this much unwritten output, nothing more is read. Flow control does not bound the heads of responses, resets and
 /// window updates, so only this stops a client that asks and never reads.
 const UNWRITTEN_BYTES_MAX: usize = 1 << 20;
-/// The same while the account is overdrawn. Data alone never fills so much.
+/// The same limit while the account is overdrawn. Response data alone never reaches it.
 const UNWRITTEN_BYTES_OVERDRAWN: usize = 192 << 10;
 /// The most for the heads of all streams, however large the budget is.
 const STREAMS_BYTES_MAX: usize = 256 << 20;
@@ -39,7 +39,7 @@ const STREAMS_BYTES_MAX: usize = 256 << 20;
 const CALL_BYTES: usize = 3 << 10;
 /// A piece of a stream never ends its call, since the client may be about to read it. A larger part may.
 const PIECE_BYTES_MAX: usize = 192 << 10;
-/// One claim ends at most one in so many stalled calls, since the first ones may free enough.
+/// One claim ends at most one in this many stalled calls, because the first ones may free enough memory.
 const CLAIMED_PART: usize = 4;
 
 struct Slot<S: Service> {
@@ -59,7 +59,8 @@ pub(crate) struct Driver<'a, S: Service> {
     /// The slot of each stream's call.
     calls: FnvHashMap<u32, usize>,
     held: HeldRequests,
-    /// The stream of the one call that runs although there is no room. So the connection never stands still.
+    /// The stream of the one call that runs although there is no memory for it, so that the connection always makes
+    /// progress.
     admitted_alone: Option<u32>,
     /// Resolves when held requests can begin.
     room: Option<Pin<Box<dyn Future<Output = ()> + Send + 'a>>>,

@@ -18,7 +18,7 @@ pub(crate) struct HeldRequests {
     requests: BTreeMap<u32, Held>,
     /// Of their bodies. The connection counts the heads.
     pub bytes: usize,
-    /// The number of those whose bodies have not ended.
+    /// The number of requests whose bodies have not ended.
     pub incomplete: usize,
     account: Account,
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-/// So many descriptors stay free for the files and connections that the server opens.
+/// The number of descriptors that stay free for the files and connections that the server opens.
 const RESERVE: usize = 64;
 /// How long a count of the open descriptors is used.
 const COUNT_INTERVAL: Duration = Duration::from_millis(250);
@@ -22,10 +22,10 @@ const COUNT_INTERVAL: Duration = Duration::from_millis(250);
 const AGE_MIN: Duration = Duration::from_millis(500);
 /// How long a connection may take to close before the choice is made again.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
-/// One in this many connections is closed ahead, so that a flood does not cause a search for each new connection.
+/// One in this many connections is closed in advance, so that a flood does not cause a search for each new connection.
 const AHEAD: usize = 1024;
-/// If a listener's queue has not been empty for so long, connections come faster than others can be closed. Those of
-/// the address with the most are then refused, so that nobody else waits behind them.
+/// If a listener's queue has not been empty for this long, connections arrive faster than others can be closed. New
+/// connections from the address with the most are then refused, so that other clients don't wait behind them.
 const QUEUED_MAX: Duration = Duration::from_secs(2);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -34,11 +34,11 @@ pub type CountFiles = Box<dyn Fn() -> Option<usize> + Send + Sync>;
 
 /// There are too many connections.
 pub struct Excess {
-    /// The caller with the most, and how many it holds.
+    /// The caller with the most connections, and how many it holds.
     pub caller: CallerId,
     pub held: usize,
     pub limit: usize,
-    /// So many have begun to close now.
+    /// The number of connections that have just begun to close.
     pub closed: u64,
     /// Whether it is the first for a while, so that it should be logged.
     pub is_first: bool,
@@ -96,7 +96,7 @@ impl ConnectionLimiter {
     /// Waits for a listener's next connection. `drained_at` is when its queue was last empty.
     pub async fn next<T>(&self, accept: impl Future<Output = T>, drained_at: &mut Instant) -> T {
         tokio::task::consume_budget().await;
-        // Unconstrained, or the runtime's wish for a turn would look like an empty queue.
+        // Unconstrained, because otherwise a yield to the runtime would look like an empty queue.
         let mut accept = pin!(tokio::task::unconstrained(accept));
         if let Poll::Ready(socket) = accept.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return socket;
@@ -128,7 +128,8 @@ impl ConnectionLimiter {
         slot
     }
 
-    /// Whether a new connection would only keep a long queue waiting for the place of another one from its address.
+    /// Whether a new connection should be refused because it would only keep a long queue waiting while it displaces
+    /// another connection from the same address.
     pub fn refuses(&self, peer: &ConnectionState, drained_at: Instant) -> bool {
         if drained_at.elapsed() < QUEUED_MAX
             || self.connections.lock().last_evicted_address.as_ref() != Some(peer.account.address())

@@ -28,7 +28,7 @@ pub struct MonitoredStream<S> {
     idle: Option<Stall>,
     /// The number of that request.
     last_request: u64,
-    /// The most that the writer has offered in vain since its last flush.
+    /// The most bytes that the writer has tried and failed to write since its last flush.
     unwritten: Charge,
     /// With the bytes that were written since it began.
     stall: Option<(Stall, usize)>,

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-/// A single client can have so many names in turn: that in its certificate, and that of its login.
+/// The most names that a single client can have in turn: the one in its certificate, and the one of its login.
 const NAMES_MAX: usize = 2;
 
 /// Clones are the same account. It is open as long as a clone or a charge exists.
@@ -31,7 +31,7 @@ struct Inner {
     has_unread: AtomicBool,
     calls: Gauge,
     waiting: Gauge,
-    /// The calls of a connection wait in their order, and only the first one in the book.
+    /// The calls of a connection wait in order, and only the first one is queued in the book.
     response_turn: tokio::sync::Mutex<()>,
     room_turn: tokio::sync::Mutex<()>,
     task: OnceLock<AbortHandle>,
@@ -85,7 +85,7 @@ impl WeakAccount {
     }
 }
 
-/// Whose it is.
+/// The owner of the account.
 impl Account {
     pub fn address(&self) -> &CallerId {
         &self.0.address
@@ -100,8 +100,9 @@ impl Account {
         self.0.names.load(Relaxed) > 0
     }
 
-    /// From now on the connection counts for this caller, if that is a name. If the names keep changing, several
-    /// callers share it, as behind a proxy. It then counts for its address, so that none of them pays for another.
+    /// Attributes the connection to this caller from now on, if the caller has a name. If the names keep changing,
+    /// several callers share the connection, as behind a proxy. It is then attributed to its address, so that no caller
+    /// pays for another.
     pub fn identify(&self, caller: &CallerId) {
         if matches!(caller, CallerId::Address(_) | CallerId::Local) {
             return;
@@ -136,13 +137,13 @@ impl Account {
         self.0.task.get_or_init(|| task);
     }
 
-    /// Ends the connection with its calls, without a word to the client. Returns whether it was being served.
+    /// Closes the connection and ends its calls, without notifying the client. Returns whether it was being served.
     pub fn disconnect(&self) -> bool {
         self.0.task.get().filter(|task| !task.is_finished()).map(AbortHandle::abort).is_some()
     }
 }
 
-/// What it may hold.
+/// The memory that the account may hold.
 impl Account {
     pub fn ledger(&self) -> &Ledger {
         &self.0.ledger

@@ -1,7 +1,8 @@
-//! Who holds how much, who waits for more, and who has to give some back. It takes the time from outside.
+//! The *book*: the state behind the ledger. It records how much memory each connection holds, which ones wait for more,
+//! and which ones must give some back. The caller passes in the time.
 //!
-//! Those who hold least are served first. A release looks only at the first few waiters, because all client threads
-//! share the book's lock. [`Book::grant_all`] finds the waiters that fit behind some that don't.
+//! Connections that hold the least are served first. A release examines only the first few waiters, because all client
+//! threads share the book's lock. [`Book::grant_all`] finds the waiters that fit but are queued behind some that don't.
 
 use crate::account::WeakAccount;
 use crate::rule::{Held, Need, Usage};
@@ -14,9 +15,9 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// A release looks at so many callers, and at so many connections of each.
+/// A release examines this many callers, and this many connections of each.
 const CANDIDATES_MAX: usize = 4;
-/// Memory is claimed for so many callers at a time.
+/// Memory is claimed for this many callers at a time.
 const CLAIMANTS_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,8 @@ struct Caller {
     queue: BTreeSet<Place>,
 }
 
-/// The place of a caller or connection in a queue. Whoever holds less comes first, and then whoever has waited longer.
+/// The position of a caller or connection in a queue. The one that holds less comes first, and then the one that has
+/// waited longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     bytes: usize,
@@ -258,7 +260,7 @@ impl Book {
     }
 }
 
-/// Who waits for more.
+/// The connections that wait for more memory.
 impl Book {
     fn is_met(&self, number: u64, need: Need) -> bool {
         let usage = self.usage(number);
@@ -327,7 +329,7 @@ impl Book {
     }
 }
 
-/// Who has to give some back.
+/// The connections that must give memory back.
 impl Book {
     pub fn begin_stall(&mut self, connection: u64, since: Instant, signal: Arc<Signal>) -> u64 {
         let ticket = self.next_number();
@@ -380,7 +382,7 @@ impl Book {
         }
     }
 
-    /// Sorts those who hold less first.
+    /// The sort key that puts smaller holders first.
     fn rank(&self, number: u64) -> (usize, usize) {
         let usage = self.usage(number);
         (usage.caller.total(), usage.own.total())
@@ -401,7 +403,7 @@ impl Book {
         needs
     }
 
-    /// Whoever only lacks a larger share gets nothing from those who hold less.
+    /// A caller that only lacks a larger share gets nothing from callers that hold less.
     fn claim_on(&self, holder: u64, needy: u64, bytes: usize) -> Option<Claim> {
         if self.usage(needy).has_space(bytes) && self.rank(holder) < self.rank(needy) {
             return None;

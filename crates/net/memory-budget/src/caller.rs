@@ -1,4 +1,4 @@
-//! Whom a request counts for, in fair shares, limits and logs.
+//! The caller to which a request is attributed in fair shares, limits and logs.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

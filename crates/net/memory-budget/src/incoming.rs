@@ -6,10 +6,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep};
 
-/// Less is covered by what each call is charged. More is charged in such steps.
+/// Smaller requests are covered by the fixed charge of each call. Larger ones are charged in steps of this size.
 const STEP_BYTES: usize = 4 << 10;
-/// Many clients send the head of a small request a moment before its body. So short a wait is kept from the ledger,
-/// whose lock all threads share.
+/// Many clients send the head of a small request a moment before its body. Waits up to this long are not reported to
+/// the ledger, because all threads share its lock.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 
 /// The request is dropped, because its memory is lacking or is needed by others.
@@ -39,8 +39,8 @@ impl Drop for AnnouncedRequest {
 }
 
 impl Account {
-    /// Runs the handshake of this connection, and charges what it holds. An ordinary one stays within the connection's
-    /// allowance, so nobody can claim its memory, however long a crowd makes it wait.
+    /// Runs the handshake of this connection, and charges its memory. An ordinary handshake stays within the
+    /// connection's allowance, so its memory can't be claimed, however long it has to wait under load.
     pub async fn charge_handshake<T>(
         &self,
         held_bytes: impl Fn() -> usize,
@@ -72,7 +72,7 @@ impl IncomingRequest {
         IncomingRequest { charge: account.request(), stall: None, short_wait: None }
     }
 
-    /// So many bytes are held now.
+    /// Sets the number of bytes that are held now.
     pub fn set_bytes(&mut self, bytes: usize) -> Result<(), Exhausted> {
         let bytes = bytes - bytes % STEP_BYTES;
         if bytes >= SMALL_BYTES {

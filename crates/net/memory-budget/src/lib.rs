@@ -1,8 +1,8 @@
 //! Whatever a server holds for a client is charged to that client until it is released (docs/overload.md).
 //!
-//! Each connection has an [`Account`] in the server's [`Ledger`], and belongs to a caller. Memory is a [`Charge`] on
-//! an account. Whoever waits for its client declares a [`Stall`], and gives up its memory if the ledger claims it for
-//! somebody who needs it. `rule` says who may have more. The crate knows no protocol.
+//! Each connection has an [`Account`] in the server's [`Ledger`], and belongs to a caller. Memory is a [`Charge`] on an
+//! account. Code that waits for its client declares a [`Stall`], and releases its memory if the ledger claims it for
+//! another connection. The module `rule` decides who may have more memory. This crate knows no protocol.
 
 mod account;
 mod book;
@@ -41,7 +41,7 @@ pub const SMALL_BYTES: usize = 32 << 10;
 pub const STALL_TIME: Duration = Duration::from_secs(2);
 /// The time that the owners of stalls have to release memory before more is claimed.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(100);
-/// In this time a caller is named in the log once, and so many callers at most.
+/// Within this interval, each caller is named in the log only once. The next constant limits the number of callers.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const LOGGED_CALLERS_MAX: usize = 10;
 /// Stands for no limit, and leaves room for multiples.
@@ -51,7 +51,7 @@ const UNLIMITED: usize = usize::MAX / 16;
 pub struct Ledger {
     budget: usize,
     book: Mutex<Book>,
-    /// A copy of the book's sum. While it is low, nobody needs the lock to ask for room.
+    /// A copy of the book's total. While it is low, a request for memory does not need the lock.
     used: AtomicUsize,
     /// The part of it that is reserved for each [`AnnouncedRequest`].
     announced: Gauge,
@@ -152,8 +152,8 @@ impl Ledger {
         accounts.filter(|account| Some(account) != spared && is_named(account) && account.disconnect()).count()
     }
 
-    /// While somebody lacks memory, serves the waiters that releases have passed over, and takes memory back from stalled
-    /// clients. Never ends.
+    /// While any connection lacks memory, serves the waiters that releases have skipped, and reclaims memory from
+    /// stalled clients. Never ends.
     pub async fn reclaim(&self, mut report: impl FnMut(Loss)) {
         let mut logged = HashMap::<CallerId, Instant>::new();
         loop {

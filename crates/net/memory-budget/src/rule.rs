@@ -20,7 +20,7 @@
 
 use crate::{CONNECTION_BYTES, SMALL_BYTES};
 
-/// The ceiling is so many budgets.
+/// The ceiling, as a multiple of the budget.
 const CEILING_BUDGETS: usize = 2;
 /// A caller may hold this many times what stays free.
 const CALLER_SHARE: usize = 3;
@@ -145,7 +145,7 @@ impl Usage {
         self.all.budgeted() + self.counted(bytes) + self.budget / RESERVE_PART <= self.budget
     }
 
-    /// A large message asks for half of the budget. It is charged in full, so the next one has to wait.
+    /// A large message needs only half of the budget to be free. It is charged in full, so the next one has to wait.
     fn counted(&self, bytes: usize) -> usize {
         bytes.min(self.budget / 2)
     }
@@ -188,7 +188,7 @@ fn is_small_holder(limit: usize, caller: usize) -> bool {
     caller <= limit / RESERVE_PART
 }
 
-/// The reserve, unless a caller with so many bytes may use it.
+/// The reserve, or 0 if a caller that holds `caller` bytes may use it.
 fn withheld(limit: usize, caller: usize) -> usize {
     if is_small_holder(limit, caller) { 0 } else { limit / RESERVE_PART }
 }

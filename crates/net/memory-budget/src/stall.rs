@@ -34,7 +34,7 @@ pub struct Stall {
 }
 
 impl Account {
-    /// Declares that memory of this account has waited for the client since then.
+    /// Declares that memory of this account has been waiting for the client since `since`.
     pub fn stall(&self, since: Instant) -> Stall {
         let signal = Arc::<Signal>::default();
         let ticket = self.change(|book, number| book.begin_stall(number, since, signal.clone()));
@@ -48,7 +48,8 @@ impl Account {
 }
 
 impl Stall {
-    /// Resolves when the wait has lasted [`crate::STALL_TIME`] and somebody needs the memory; again, if that goes on.
+    /// Resolves when the wait has lasted [`crate::STALL_TIME`] and another connection needs the memory. It resolves
+    /// again if the need continues.
     pub fn poll_claim(&self, context: &Context<'_>) -> Poll<Claim> {
         self.signal.waker.register(context.waker());
         self.signal.take().map_or(Poll::Pending, Poll::Ready)

@@ -1,4 +1,4 @@
-//! How many of something each caller has.
+//! Counts a resource for each caller.
 
 use crate::CallerId;
 use parking_lot::{Mutex, MutexGuard};

@@ -10,7 +10,8 @@ pub struct ConnInfo {
     pub common_name: Option<Arc<str>>,
 }
 
-/// The common name of a client of the JSON gateway. It names the caller in limits and logs, and grants nothing.
+/// The common name of a client of the JSON gateway. It identifies the caller in limits and logs, but grants no
+/// permissions.
 #[derive(Clone, Debug)]
 pub struct GatewayName(pub Arc<str>);
 

@@ -26,7 +26,8 @@ static GATEWAY: HeaderName = HeaderName::from_static("grpcgateway-accept");
 pub struct Credentials {
     token: Option<HeaderValue>,
     common_name: Option<Arc<str>>,
-    /// The name in the certificate of a call that also has a token, or comes through the gateway. It proves no right.
+    /// The name in the certificate of a call that also has a token, or that comes through the gateway. It grants no
+    /// permissions.
     name_without_rights: Option<Arc<str>>,
     /// The member itself makes the call.
     is_member: bool,
@@ -51,7 +52,7 @@ impl Credentials {
     }
 
     fn read(headers: &HeaderMap, extensions: &Extensions, on_ignored_name: impl FnOnce(&str)) -> Credentials {
-        // Most calls have no token, and a look at their few names costs less than hashing these.
+        // Most calls have no token. Scanning their few header names is cheaper than hashing the names to look up.
         let token = headers
             .keys()
             .any(|name| TOKEN_KEYS.contains(name))
@@ -97,12 +98,13 @@ impl Credentials {
         self.token.is_some()
     }
 
-    /// Whether the call may count for a name instead of its address.
+    /// Whether the call may be attributed to a name instead of its address.
     pub fn may_have_name(&self) -> bool {
         self.token.is_some() || self.common_name.is_some() || self.name_without_rights.is_some()
     }
 
-    /// Whom the call counts for. This grants nothing: a call with an invalid token counts for its address.
+    /// The caller to which the call is attributed. This grants no permissions. A call with an invalid token is
+    /// attributed to its address.
     pub fn caller_id(&self, handle: &MemberHandle, remote: Option<SocketAddr>) -> CallerId {
         let guard = &handle.shared.auth.guard;
         let named = match (self.token(), self.common_name.clone()) {
@@ -181,8 +183,9 @@ impl Credentials {
         )
     }
 
-    /// The caller of a proposal. If it has no name, every member would refuse the entry, so it is refused before it
-    /// fills the log, unless authentication is off and only this member does not know that yet.
+    /// The caller of a proposal. A caller without a name is refused here, because every member would refuse the entry
+    /// and it would only fill the log. The exception is that authentication is off, and only this member does not know
+    /// that yet.
     pub async fn proposer(&self, handle: &MemberHandle) -> Result<Caller, ClientError> {
         let caller = self.caller(handle).await?;
         let is_anonymous = |caller: &Caller| caller.username.is_empty() && caller.auth_revision == 0;

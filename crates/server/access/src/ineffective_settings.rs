@@ -1,7 +1,8 @@
-//! Refuses a write of the size or the pause alone where it would have no effect (`autopilot/src/stored`). That is how the
-//! `etcdctl autopilot` of earlier releases writes them, and it must not report a pause that does not exist.
+//! Refuses a write to only the size or only the pause setting if it would have no effect (`autopilot/src/stored`). The
+//! `etcdctl autopilot` of earlier releases writes the settings that way, and it must not report a pause that does not
+//! exist.
 //!
-//! etcd's `make-mirror` sends the same request and ends at an error, so only clients in Rust are refused.
+//! etcd's `make-mirror` sends the same request and stops at an error, so only Rust clients are refused.
 
 use autopilot::stored;
 use member::handle::MemberHandle;

@@ -27,7 +27,7 @@ pub struct WatchingUser {
 }
 
 impl WatchingUser {
-    /// Whether the caller's login was with a password that the user no longer has.
+    /// Whether the caller logged in with a password that has been changed since.
     pub fn has_old_password(&self, auth: &AuthStore) -> bool {
         let hashes = self.password_hash.as_ref().zip(auth.user(&self.name));
         auth.is_enabled() && hashes.is_some_and(|(hash, user)| *hash != user.stored.password)
@@ -101,8 +101,8 @@ impl Credentials {
         Ok(WatchingUser { password_hash: user.map(|user| user.stored.password.clone()), name })
     }
 
-    /// Permission to continue a watch after users or permissions have changed. The token may have expired meanwhile, so
-    /// only its user counts.
+    /// Permission to continue a watch after users or permissions have changed. The token may have expired in the
+    /// meantime, so only its user is checked.
     pub async fn watch_on(&self, handle: &MemberHandle, watcher: &WatchingUser, key: &[u8], range_end: &[u8]) -> Check {
         let view = handle.view();
         if watcher.name.is_empty() {
@@ -193,8 +193,8 @@ impl Credentials {
         self.check_linearizable(handle, |_, auth, caller| auth.check_admin(caller)).await
     }
 
-    /// Accepts by this member's state, but refuses only by a linearizable one: another member may just have granted the
-    /// permission.
+    /// Accepts based on this member's state, but refuses only after a linearizable read, because another member may
+    /// just have granted the permission.
     async fn check_linearizable(
         &self,
         handle: &MemberHandle,

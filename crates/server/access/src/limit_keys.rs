@@ -17,7 +17,7 @@ const LIMIT_KEYS_MAX: i64 = 10_000;
 /// Far more than all settings together.
 const SETTINGS_BYTES_MAX: u64 = 16 << 10;
 
-/// Whether the transaction is one of `etcdctl autopilot`, which even a full database takes.
+/// Whether the transaction comes from `etcdctl autopilot`. Even a full database accepts those.
 pub fn changes_only_settings(handle: &MemberHandle, txn: &TxnRequest) -> bool {
     stored::is_rewrite(txn, handle.shared.identity.cluster_id) && state::quota::txn_cost(txn) <= SETTINGS_BYTES_MAX
 }
@@ -38,7 +38,7 @@ enum PutError {
 }
 
 impl Credentials {
-    /// Errs if a write must not be proposed because of what it does to limits, or to the settings of the cluster.
+    /// Fails if a write must not be proposed because of its effect on limits or on the cluster's settings.
     pub async fn change_limits(&self, handle: &MemberHandle, request: KvRequest<'_>) -> Result<(), Failure> {
         let mut may_change = false;
         request.for_each(&mut |op| may_change |= writes_limits(op));
@@ -57,7 +57,7 @@ impl Credentials {
         let mut ops = Vec::new();
         request.for_each(&mut |op| ops.extend(writes_limits(op).then_some(op)));
         if let Err(refusal) = self.manage_users(handle).await {
-            // The refusal was decided by a linearizable view, so this one has all limits that were set before.
+            // The refusal was based on a linearizable view, so this view has all limits that were set before.
             let view = handle.view();
             return if ops.iter().any(|op| needs_root(view.kv(), *op)) { Err(refusal.into()) } else { Ok(()) };
         }

@@ -1,5 +1,5 @@
-//! Checks a write against the quotas on its prefixes before it is proposed. Never at apply: members of etcd, which
-//! know no such quotas, would then get another state.
+//! Checks a write against the quotas on its prefixes before it is proposed. The check must never run at apply, because
+//! members that run etcd don't know these quotas and would get a different state.
 
 use super::Credentials;
 use admission::rules::PrefixQuota;
@@ -17,7 +17,8 @@ use std::time::Instant;
 pub struct ReservedSpace(Option<Box<Reservation>>);
 
 impl ReservedSpace {
-    /// Takes the outcome of the proposal. After a timeout, or a change of the leader, the entry may still be applied.
+    /// Settles the reservation with the outcome of the proposal. After a timeout or a leader change, the entry may
+    /// still be applied.
     pub fn settle<T>(self, outcome: Result<T, Failure>) -> Result<T, Failure> {
         if let Some(reservation) = self.0
             && !outcome.as_ref().is_err_and(Failure::is_undecided)
@@ -42,7 +43,7 @@ impl Credentials {
         if quotas.is_empty() {
             return Ok(ReservedSpace(None));
         }
-        // A caller without permission must neither learn how full a prefix is, nor hold its space.
+        // A caller without permission must neither learn how full a prefix is, nor reserve its space.
         self.write(handle, write).await?;
         let reserve = |quotas| {
             let reservations = &handle.shared.sharing.accounting.reservations;

@@ -1,5 +1,5 @@
-//! What the messages of each gRPC method mean for the audit log. This is the only place that decides which parts of
-//! them may appear there, so it is the place that keeps passwords and tokens out.
+//! Describes the messages of each gRPC method for the audit log. Only this module decides which parts of a message may
+//! be logged, so it is responsible for keeping passwords and tokens out.
 
 use audit::{KeyAccess, Kind, Request};
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const MESSAGE_BYTES_MAX: usize = 2 << 20;
 pub struct Description {
     pub request: Request,
     pub body: Option<Body>,
-    /// The body may contain values, or says no more than the keys. Otherwise it is shown at every level.
+    /// Whether the body may contain values, or adds nothing to the keys. Otherwise it is logged at every level.
     pub is_body_private: bool,
     pub received_bytes: usize,
 }
@@ -76,7 +76,7 @@ impl Rpc {
         Rpc { name: row.name, kind: kind_of(row.audit), method: row.method, json }
     }
 
-    /// Whether the duration of a call says how much work it was. A lock waits for another client.
+    /// Whether the duration of a call reflects its work. That is not so for a lock, which waits for another client.
     pub fn is_timed(&self) -> bool {
         !self.method.row().may_block
     }

@@ -1,4 +1,4 @@
-//! Who does what: the figures of `etcdctl top`, the slow requests, and the audit log.
+//! Records what each caller does: the figures of `etcdctl top`, the slow requests, and the audit log.
 //!
 //! Each interface wraps a call into an [`Observed`], but only if [`Recorder::is_wanted`]: while the audit log is off and
 //! nobody asks for the figures, a unary call costs nothing here.

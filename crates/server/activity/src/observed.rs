@@ -15,7 +15,7 @@ use std::time::Instant;
 use telemetry::metrics::CODES;
 use tonic::{Code, Status};
 
-/// Who makes a call, and how.
+/// The caller, and the interface that it uses.
 pub struct Origin {
     /// `grpc`, `json` or `http`.
     pub interface: &'static str,
@@ -117,7 +117,8 @@ impl Observed {
         self.state().caller = CallerId::User(name.into());
     }
 
-    /// The request is known. Errs if it must not be executed, because its line could not be written.
+    /// Admits the call once its request is known. Fails if it must not be executed because its line could not be
+    /// written.
     pub fn admit(&self, description: Description) -> Result<(), Unwritable> {
         let mut state = self.state();
         state.description = description;

@@ -1,6 +1,6 @@
 //! The load of the last seconds by caller, prefix and method, and the last slow requests.
 //!
-//! Each client thread adds to a table of its own, and only for a minute after somebody has asked. A table has a fixed
+//! Each client thread adds to its own table, and only for a minute after a report was requested. A table covers a fixed
 //! number of seconds, each with a limited number of rows.
 
 use access::CallerId;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// About the memory of a watcher, without its keys.
 const WATCHER_BYTES: usize = 320;
-/// A grant that has timed out or was cancelled counts for so long, because it may still be applied.
+/// A grant that has timed out or was cancelled still counts for this long, because it may still be applied.
 const UNDECIDED_TIME: Duration = Duration::from_secs(10);
 
 impl Overload {
@@ -43,7 +43,7 @@ impl Overload {
 pub struct Watchers {
     count: Count,
     memory: Charge,
-    /// Of all watchers so far. Each counts with the average length of their keys.
+    /// The number of watchers created so far. Each is charged with the average length of their keys.
     created: usize,
     key_bytes: usize,
 }
@@ -60,7 +60,7 @@ impl Watchers {
         self.count.caller()
     }
 
-    /// Counts one more, if the caller then has at most `max`.
+    /// Counts one more watcher, unless the caller would then have more than `max`.
     pub fn try_add(&mut self, key_bytes: usize, max: usize) -> Result<(), TooManyWatchers> {
         if self.memory.account().is_overdrawn() {
             return Err(TooManyWatchers::ForMemory);
@@ -74,7 +74,7 @@ impl Watchers {
         Ok(())
     }
 
-    /// So many are left.
+    /// Reduces the number of watchers to `count`.
     pub fn reduce_to(&mut self, count: usize) {
         if count < self.count.get() {
             self.count.try_set(count, 0);
@@ -83,7 +83,7 @@ impl Watchers {
     }
 }
 
-/// Who was granted which lease through this member. The applier reports what becomes of them.
+/// Records which caller was granted which lease through this member. The applier reports what happens to the leases.
 #[derive(Default)]
 pub struct LeaseOwners {
     tally: Tally,
@@ -97,7 +97,7 @@ struct Lease {
     _count: Count,
 }
 
-/// A lease that was asked for. If this is dropped, the outcome is unknown.
+/// A requested lease. If this is dropped, the outcome of the grant is unknown.
 pub struct PendingGrant<'a>(&'a LeaseOwners, i64);
 
 impl LeaseOwners {

@@ -33,7 +33,8 @@ use tokio::task::JoinSet;
 
 /// Ranges are read in file order, in batches of up to this size. Larger batches need fewer passes over the file.
 const BATCH_BYTES_MAX: usize = 16 << 20;
-/// Such records hardly share their pages, so a large batch saves no reads. It would only cost page faults and cache misses.
+/// Records of this size rarely share pages, so a large batch saves no reads. It would only cost page faults and cache
+/// misses.
 const LARGE_RECORD_BYTES_MIN: usize = 2 << 10;
 const LARGE_RECORDS_BATCH_BYTES: usize = 1 << 20;
 
@@ -93,7 +94,7 @@ impl Overload {
             return charge;
         }
         let _wait = self.begin_wait(&self.metrics.overload_memory_waits, account);
-        // A task waits, since a body that its connection no longer polls must not hold up the next in turn.
+        // Wait in a separate task. A body that its connection no longer polls must not block the next waiter.
         let (mut task, own) = (JoinSet::new(), account.clone());
         task.spawn(async move { own.reserve(bytes).await });
         match task.join_next().await {

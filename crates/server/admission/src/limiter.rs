@@ -10,15 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// After a pause, a caller may use the amount of this time at once.
+/// After a pause, a caller may use the allowance for this much time in one burst.
 const BURST: Duration = Duration::from_secs(1);
 /// The longest time for which one request pays.
 const DEBT_SECS_MAX: f64 = 7.0 * 24.0 * 3600.0;
 /// With fewer limiters, [`PerCaller`] does not look for idle ones.
 const SWEEP_LEN_MIN: usize = 1024;
 
-/// A token bucket, kept as the time at which it is full again. A request may take more than the bucket holds; the next
-/// one then waits until that is paid for.
+/// A token bucket, stored as the time at which it will be full again. A request may take more than the bucket holds.
+/// The next request then waits until the deficit is refilled.
 struct Bucket {
     per_second: Option<f64>,
     full_at: Option<Instant>,
@@ -68,7 +68,7 @@ impl Buckets {
 pub struct Limiter {
     pub limit: Limit,
     buckets: Mutex<Buckets>,
-    /// Only the first request of a queue waits for the buckets. So one that gives up has taken nothing.
+    /// Only the first request in a queue waits for the buckets, so a request that gives up has consumed nothing.
     read_queue: FairSemaphore,
     write_queue: FairSemaphore,
     /// One permit for each request in progress.
@@ -129,7 +129,7 @@ pub struct PerCaller {
 
 struct Table {
     limiters: HashMap<CallerId, Arc<Limiter>>,
-    /// At this length, limiters that are as good as new are removed. So the table grows only with the active callers.
+    /// At this length, idle limiters are removed. So the table grows only with the number of active callers.
     sweep_len: usize,
 }
 

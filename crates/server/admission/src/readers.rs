@@ -9,11 +9,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// One kind of large work leaves half of the processors to small calls and to other members.
+/// One kind of bulk work leaves half of the CPUs to small calls and to other members.
 const PROCESSORS_PER_THREAD: usize = 2;
 const THREADS_MAX: usize = 32;
 const JOBS_MAX: usize = 1 << 16;
-/// With more open ranges for each thread, a large batch of one would hold up too many others.
+/// With more open ranges per thread, one range's large batch would delay too many others.
 const RANGES_PER_THREAD_MAX: usize = 4;
 
 type Job = Box<dyn FnOnce() + Send>;

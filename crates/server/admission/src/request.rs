@@ -17,7 +17,7 @@ pub enum KvRequest<'a> {
     Txn(&'a TxnRequest),
 }
 
-/// What a request does. Of a transaction, the branch that does more counts.
+/// What a request does. For a transaction, the more expensive branch counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     pub reads: u64,

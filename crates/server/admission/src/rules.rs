@@ -78,7 +78,7 @@ fn check_name(name: &str) -> Result<(), LimitError> {
     if name.trim() != name { Err(LimitError::BlankInName) } else { Ok(()) }
 }
 
-/// All limits at one revision. A limiter lives on, with what it has counted, until its key changes.
+/// All limits at one revision. A limiter keeps its counts until its key changes.
 #[derive(Clone, Default)]
 pub struct Rules {
     callers: BTreeMap<Arc<str>, Arc<Limiter>>,
@@ -168,13 +168,14 @@ impl SharedRules {
         self.has_limiters.load(Ordering::Acquire)
     }
 
-    /// How many of something a caller may have; `of` selects it.
+    /// The limit on how many of a resource a caller may have; `of` selects the resource.
     pub fn count_max(&self, caller: &CallerId, of: fn(&Limit) -> Option<u64>) -> usize {
         let limiter = self.has_limiters().then(|| self.current().of_caller(caller, Instant::now())).flatten();
         limiter.and_then(|limiter| usize::try_from(of(&limiter.limit)?).ok()).unwrap_or(usize::MAX)
     }
 
-    /// The limit on its caller's connections, if this one is beyond it. The oldest ones are within.
+    /// The caller's connection limit, if this connection exceeds it. The oldest connections are the ones within the
+    /// limit.
     pub fn exceeded_connections(&self, account: &Account) -> Option<usize> {
         let max = self.has_limiters().then(|| self.count_max(&account.caller(), |limit| limit.connections))?;
         (max != usize::MAX && !account.is_among_oldest(max)).then_some(max)

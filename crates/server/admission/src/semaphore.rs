@@ -16,7 +16,7 @@ pub enum Capacity {
 }
 
 impl Capacity {
-    /// A larger amount counts as this one, so that it can be granted at all.
+    /// Larger requests are reduced to this amount, so that they can be granted at all.
     fn amount_max(self) -> u64 {
         let (Capacity::Total(max) | Capacity::PerCaller(max)) = self;
         max

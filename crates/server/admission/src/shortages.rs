@@ -1,4 +1,4 @@
-//! Who has met a limit lately, for the diagnosis.
+//! Records which callers have recently hit a limit, for the diagnosis.
 
 use bytes::Bytes;
 use parking_lot::Mutex;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// How long after an applied entry another one is expected.
 const BUSY_TIME: Duration = Duration::from_millis(100);
-/// How much lost time may be made up for, since timers fire late.
+/// How much lost time may be caught up, because timers fire late.
 const SLACK: Duration = Duration::from_millis(2);
 
 /// A rate that several snapshots share.

@@ -67,8 +67,8 @@ impl PrefixQuota {
     }
 }
 
-/// Errs if a value has a number such as `10.000`, whose point separates thousands in much of the world. A rate
-/// that is a JSON number passes, since programs print rates with three decimals.
+/// Fails if a value has a number such as `10.000`, because in many countries the point separates thousands. A rate that
+/// is a JSON number is accepted, because programs print rates with three decimals.
 pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
     let text = gotext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
     let is_plain_rate = |field: &str| field.split_once(r#"_per_second""#).is_some_and(|(_, rest)| !rest.contains('"'));
@@ -93,7 +93,7 @@ pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
 /// Errs if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
 pub fn check_lossless(value: &[u8]) -> Result<(), LimitError> {
     let text = gotext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
-    // What is no object gets its error from `Fields`.
+    // If the value is not an object, `Fields` reports the error.
     for (name, field) in serde_json::from_str::<Map<String, Value>>(&text).unwrap_or_default() {
         if text.matches(&format!("\"{name}\"")).count() > 1 {
             return Err(LimitError::RepeatedField(name));

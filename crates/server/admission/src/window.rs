@@ -1,6 +1,6 @@
-//! Shares the way through the cluster between callers. Queues there are first come, first served, so a caller's share
-//! is its part of the requests in progress. While several callers are active, each may therefore have only a window of
-//! requests in progress. A caller that is alone has no limit.
+//! Divides the cluster's throughput fairly between callers. The queues in the cluster are first come, first served, so
+//! a caller's share is its fraction of the requests in progress. While several callers are active, each may therefore
+//! have only a limited number of requests in progress, its *window*. A single active caller has no limit.
 
 use super::semaphore::{Capacity, FairSemaphore};
 use fnv::FnvBuildHasher;
@@ -11,7 +11,7 @@ use std::time::Instant;
 
 /// For how long after a request of another caller the windows apply.
 const SHARED_MILLIS: u64 = 1000;
-/// A thread adds up the counts of all threads so many times while it fills a window.
+/// How many times a thread adds up the counts of all threads while it fills one window.
 const SUMS_PER_WINDOW: u64 = 8;
 
 /// Amounts are in the units of [`super::request::Cost::units`]. The atomics only choose between the fast and the fair
@@ -41,7 +41,7 @@ struct ThreadCounts {
 pub struct InProgress<'a> {
     counts: &'a ThreadCounts,
     units: u64,
-    /// All callers together have more than one window in progress. Until then, no caller need be identified.
+    /// Whether all callers together have more than one window in progress. If not, callers need not be identified.
     pub is_crowded: bool,
 }
 

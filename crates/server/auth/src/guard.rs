@@ -185,7 +185,7 @@ impl Guard {
         }
     }
 
-    /// The user to whom a token was issued. Unlike [`Guard::find`], it logs nothing and proves no right.
+    /// The user to whom a token was issued. Unlike [`Guard::find`], it logs nothing and grants no permissions.
     pub fn user_of(&self, token: &str) -> Option<Arc<str>> {
         match &self.tokens {
             Tokens::Simple(tokens) => tokens.user_of(token),

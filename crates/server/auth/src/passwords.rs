@@ -1,8 +1,9 @@
 //! Hashes and verifies passwords, on threads of their own. bcrypt takes tens of milliseconds by design.
 //!
-//! Any number of logins may wait. Each waits within its own call, which the memory budget counts, and leaves nothing behind
-//! if that call ends. They take turns, so that whoever guesses passwords delays others by only a few checks: one name
-//! has at most half of the threads, and within a name, each address has one waiting.
+//! Any number of logins may wait. Each waits within its own call, which the memory budget counts, and leaves nothing
+//! behind if that call ends. Logins take turns, so that an attacker who guesses passwords delays others by only a few
+//! checks: one user name gets at most half of the threads, and for each name, each address has only one login in the
+//! queue.
 
 use super::password_cache::{Mark, PasswordCache};
 use super::random::Random;
@@ -46,7 +47,7 @@ pub struct Passwords {
 }
 
 impl Passwords {
-    /// As in etcd, a crowd of different users can use all processors.
+    /// As in etcd, many different users together can use all CPUs.
     pub fn with_cost(cost: u32) -> io::Result<Passwords> {
         Ok(Passwords::new(processors::used(), Random::new()?, cost))
     }
@@ -65,8 +66,8 @@ impl Passwords {
         }
     }
 
-    /// The hash of a password, for an entry. If `user` has this password already, it keeps its hash. By that, every member
-    /// knows that the user's open watches may go on.
+    /// Hashes a password for an entry. If `user` already has this password, its hash is reused. From the unchanged
+    /// hash, every member knows that the user's open watches may continue.
     pub async fn hash(&self, password: String, user: Option<User>) -> Result<String, ClientError> {
         let (cost, salt) = (self.cost, self.random.bytes());
         let hash = move || {

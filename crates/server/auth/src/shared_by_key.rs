@@ -1,4 +1,4 @@
-//! Values that exist only while somebody uses them, and that all users of one key share.
+//! Values that are shared by all users of a key, and that exist only while they are in use.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// More than there are usually concurrent lookups, and few enough to walk.
+/// More than the usual number of concurrent lookups, and few enough to iterate over.
 const SHARDS: usize = 16;
 /// Letters before the dot.
 const LETTERS: usize = 16;
 /// The default lifetime.
 const TTL_DEFAULT: Duration = Duration::from_secs(300);
-/// A use does not renew a deadline that it would move by less.
+/// Using a token renews its deadline only if that moves it by at least this much.
 const RENEWAL_STEP_MILLIS: u64 = 50;
 /// A shard is searched for expired tokens when it reaches this size, and then twice the size that was left.
 const SWEEP_MIN: usize = 64;

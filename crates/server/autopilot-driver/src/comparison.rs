@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Right after a start, since a member forgets its results when it ends.
+/// The interval is short right after a start, because a member forgets its results when it stops.
 const FIRST_INTERVAL: Duration = Duration::from_millis(250);
 const FIRST_TURNS: usize = 8;
 
@@ -34,7 +34,8 @@ impl AutopilotDriver {
             let others = members.iter().filter(|member| member.id != own_id);
             let answers = join_all(others.map(|other| self.ask_for_comparison(other, &own, handle))).await;
             let answers: Vec<Answer> = answers.into_iter().flatten().collect();
-            // While all agree, every second turn is enough. An idle cluster then sends less than one of etcd.
+            // While all members agree, comparing on every second turn is enough. An idle cluster then sends less than
+            // an etcd cluster.
             let agreeing = answers.iter().filter(|answer| matches!(answer.compared, Some(Compared::Equal)));
             may_skip_turn = turn >= FIRST_TURNS && agreeing.count() + 1 == members.len();
             let reads_learner_limit = answers.iter().map(|answer| (answer.id, answer.reads_learner_limit)).collect();
@@ -60,9 +61,9 @@ impl AutopilotDriver {
 
     /// `None` if nothing is known, for example because the members have changed meanwhile.
     ///
-    /// One of the two members may only be behind. But if the other one has applied an index at which this member had its
-    /// list, and this member still has that list after a linearizable read, both lists are of the same index. No change
-    /// is ever undone.
+    /// One of the two members may simply be behind. But suppose that the other member has applied an index at which
+    /// this member had its list, and this member still has that list after a linearizable read. Then both lists belong
+    /// to the same index, because no change is ever undone.
     async fn compare(&self, url: &str, is_caught_up: bool, own: &OwnList, handle: &MemberHandle) -> Option<Compared> {
         let cluster_id = self.member.identity.cluster_id;
         let list = self.peers.members(url, self.timeout()).await.ok().filter(|list| list.cluster == cluster_id)?;

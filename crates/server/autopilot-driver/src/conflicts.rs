@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use telemetry::logging;
 
 impl AutopilotDriver {
-    /// A conflict that makes this member's answers doubtful, with the name of the check.
+    /// A conflict that makes this member's responses unreliable, with the name of the health check.
     pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let conflicts = self.conflicts.borrow();
         if conflicts.membership_outvoted {
@@ -31,7 +31,7 @@ impl AutopilotDriver {
         }
     }
 
-    /// For the autopilot's status, which must not read as if all were well.
+    /// A note for the autopilot's status, which must not suggest that all is well.
     pub(crate) fn conflict_note(&self) -> Option<String> {
         let conflicts = self.conflicts.borrow();
         let texts = [&conflicts.membership, &conflicts.other_cluster, &conflicts.strangers];
@@ -98,7 +98,7 @@ impl AutopilotDriver {
     pub(crate) fn note_stopped_steps(&self, steps: &[String]) {
         let mut known = Vec::new();
         self.conflicts.send_modify(|conflicts| known = std::mem::replace(&mut conflicts.stopped_steps, steps.to_vec()));
-        // The texts have times in them, so only their number tells that one is new.
+        // The texts contain times, so only a higher count shows that one is new.
         if steps.len() > known.len() {
             report("autopilot has stopped a step", steps.join(" "));
         }

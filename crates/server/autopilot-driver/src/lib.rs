@@ -1,6 +1,6 @@
-//! Gathers what the autopilot's rounds and the comparison of member lists need from the other members,
-//! through their peer URLs. It decides nothing. The work runs on the thread of the peer protocol, and never between a
-//! request and its answer.
+//! Gathers the information that the autopilot's rounds and the comparison of member lists need from the other members,
+//! through their peer URLs. It makes no decisions. The work runs on the thread of the peer protocol, never on the path
+//! of a client request.
 
 mod comparison;
 mod conflicts;
@@ -33,7 +33,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-/// So many rounds follow the last request of a member that wants them.
+/// The number of rounds that follow the last request from a member that wants them.
 const ROUNDS_ON_REQUEST: u32 = 10;
 
 /// The URL that has answered, unless it is this member, and the report. A member of etcd has none.
@@ -82,7 +82,7 @@ pub struct InvalidSettings(String);
 
 pub struct AutopilotDriver {
     member: Arc<MemberContext>,
-    /// Its own connections: forwarded calls must not make a member look silent.
+    /// A client with its own connections, so that forwarded calls can't make a member look silent.
     peers: PeerClient,
     options: autopilot::Options,
     leader_flags: LeaderFlags,

@@ -1,4 +1,4 @@
-//! Whether a new voter may call itself ready, and which members answer this one.
+//! Decides whether a new voter may report itself as ready, and finds the members that answer this one.
 
 use crate::AutopilotDriver;
 use futures_util::future::join_all;
@@ -12,8 +12,9 @@ use std::time::Duration;
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AutopilotDriver {
-    /// Whether this member has just joined, and the voter that it replaces still counts. Whoever waits for its readiness
-    /// would otherwise take away the next machine too early. The other members stay ready, so clients are served.
+    /// Whether this member has just joined, and the voter that it replaces has not been removed yet. It must not report
+    /// itself as ready until then, or a rolling replacement would take away the next machine too early. The other
+    /// members stay ready, so clients are served.
     pub(crate) fn awaits_removal(&self) -> bool {
         if !self.is_newcomer.load(Relaxed) {
             return false;

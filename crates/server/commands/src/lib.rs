@@ -90,7 +90,7 @@ impl Environment {
     }
 }
 
-/// Failpoints without effect would be a surprise, so the log says whether this build has them.
+/// Logs whether this build has failpoints, because failpoints that silently have no effect would be a surprise.
 fn warn_of_failpoints(variables: &[(String, String)]) {
     let is_set = |name: &str| variables.iter().any(|(known, value)| known == name && !value.is_empty());
     for name in [failpoint::POINTS_VARIABLE, failpoint::HTTP_VARIABLE].into_iter().filter(|name| is_set(name)) {

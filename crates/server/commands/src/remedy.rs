@@ -1,6 +1,6 @@
 //! What an operator can do about each failure of a start. The errors keep etcd's texts, because people search for them.
 //!
-//! No arm here may take the rest of an enum, so that a new error can't get the remedy of another one.
+//! No match here may have a wildcard arm, so that a new error can't silently get the remedy of another one.
 
 use datadir::boot::BootError;
 use discovery::DiscoveryError;

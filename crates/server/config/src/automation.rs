@@ -23,7 +23,7 @@ pub struct AutomationConfig {
     pub join_trusted_ca: Option<PathBuf>,
     pub root_password_file: Option<PathBuf>,
     pub enables_auth: bool,
-    /// Also true if `ETCD_ENABLE_AUTH` is ignored. Then somebody else has to switch authentication on.
+    /// Also true if `ETCD_ENABLE_AUTH` is ignored. Something else then has to enable authentication.
     pub wants_auth: bool,
     pub repairs_itself: bool,
     pub autopilot: autopilot::Options,
@@ -135,7 +135,7 @@ fn check_needs(config: &Config) -> Result<(), ConfigError> {
             joins || pilot.is_enabled,
             "--permanent-learners needs --join or --autopilot",
         ),
-        // Each hopeless campaign of another member would start its longer wait anew.
+        // Without pre-vote, each hopeless campaign of another member would restart this member's longer wait.
         (pilot.is_arbiter(), config.pre_vote, "--leader-priority=0 needs --pre-vote"),
     ];
     ConfigError::check_needs(&needs)

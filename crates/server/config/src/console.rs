@@ -18,7 +18,7 @@ pub struct ConsoleConfig {
     pub common_flags: Vec<String>,
 }
 
-/// The starts of the names of flags that say who or where one member is, or how it first came into the cluster.
+/// Prefixes of the flags that describe one member's identity or location, or how it first joined the cluster.
 const OWN_FLAGS: &str = "name data-dir wal-dir listen- advertise- initial-advertise- initial-cluster discovery join \
     cluster-size root-password-file enable-auth leader-priority console- distributed-tracing-instance-id force-new-cluster";
 

@@ -5,7 +5,8 @@ use std::thread::available_parallelism;
 const VARIABLE: &str = "GOMAXPROCS";
 /// More threads would only use more memory.
 const THREADS_MAX: usize = 256;
-/// A thread has four descriptors. So many threads leave clients as many as etcd does.
+/// Each thread needs four file descriptors. Up to this number of threads, clients have as many descriptors left as with
+/// etcd.
 const THREADS_WITH_FEW_FILES: usize = 15;
 /// Further threads take at most one descriptor in 64.
 const FILES_PER_THREAD: usize = 256;
@@ -15,12 +16,12 @@ pub fn available() -> usize {
     available_parallelism().map_or(1, usize::from)
 }
 
-/// The processors that the pools of threads are made for.
+/// The number of CPUs for which the thread pools are sized.
 pub fn used() -> usize {
     thread_count(std::env::var(VARIABLE).ok().as_deref(), available())
 }
 
-/// The number of client threads in a process that may open so many files.
+/// The number of client threads in a process whose limit of open files is `files`.
 pub fn client_threads(files: usize) -> usize {
     thread_count(std::env::var(VARIABLE).ok().as_deref(), available().min(threads_for(files)))
 }

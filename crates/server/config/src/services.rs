@@ -143,7 +143,7 @@ fn dns(s: &Settings, ttl_secs: u32) -> Result<Option<DnsConfig>, ConfigError> {
     Ok(Some(DnsConfig { udp, tcp, options }))
 }
 
-/// A listener on all addresses is found where clients find the member.
+/// For a listener on all addresses, use the addresses at which clients reach the member.
 fn own_addresses<'a>(s: &Settings, listeners: impl Iterator<Item = &'a SocketAddr>) -> BTreeSet<IpAddr> {
     let advertised = s.get(flags::ADVERTISE_CLIENT_URLS).iter();
     let advertised: Vec<SocketAddr> = advertised.filter_map(|url| url.authority.parse().ok()).collect();

@@ -1,4 +1,5 @@
-//! Keeps a page with the cluster that it was opened for. Through a tunnel or a proxy, its address may later lead to another.
+//! Ties a page to the cluster that it was opened for. Behind a tunnel or a proxy, the same address may later lead to
+//! another cluster.
 
 use axum::http::HeaderMap;
 use config::Config;
@@ -7,13 +8,13 @@ use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
 
-/// A page sends back the identity that its first session has named.
+/// In this header, a page sends back the identity that it got with its first session.
 const HEADER: &str = "x-quorate-cluster";
 /// The pages know the refusal by this text.
 pub const OTHER_CLUSTER: &str = "another cluster answers at this address";
 
-/// All clusters that were founded with the same peer URLs, such as the default ones, have the same IDs. Their members still
-/// differ in name or data directory, which both outlast a restart.
+/// Identifies this member's installation. All clusters that were created with the same peer URLs, such as the default
+/// ones, have the same IDs. Their members still differ in name or data directory, and both survive a restart.
 pub fn installation(config: &Config) -> String {
     let mut hash = Sha256::new_with_prefix(&config.name);
     // Whatever the file system doesn't tell is left out.

@@ -1,7 +1,7 @@
 //! Indents YAML by two blanks for each level. It changes only blanks at the start of lines and after the dashes of
 //! lists, so comments, quotes and numbers stay as they were typed.
 //!
-//! It looks at lines, and so can be wrong. The parser therefore compares the result with the original.
+//! It works line by line, and so can be wrong. Therefore the result is parsed and compared with the original.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -27,7 +27,7 @@ pub fn indent(text: &str) -> Option<String> {
     is_same.then(|| format!("{mark}{out}"))
 }
 
-/// What a change of blanks can change in an event.
+/// The part of an event that a change of indentation can affect.
 fn meaning(event: Event<'_>) -> (Discriminant<Event<'_>>, String) {
     (discriminant(&event), if let Event::Scalar { value, .. } = event { value.into_owned() } else { String::new() })
 }
@@ -40,7 +40,7 @@ type Level = (usize, usize);
 struct Levels(Vec<Level>);
 
 impl Levels {
-    /// The number of levels that are left of a column, and the column's new place.
+    /// The number of levels to the left of a column, and the column's new position.
     fn find(&self, column: usize) -> (usize, usize) {
         let outer = self.0.partition_point(|(old, _)| *old < column);
         (outer, self.0[..outer].last().map_or(0, |(_, new)| new + STEP))
@@ -80,7 +80,7 @@ fn begins_block(line: &str) -> bool {
     matches!(last.trim_end_matches(['+', '-']), "|" | ">")
 }
 
-/// Moves all lines alike, since further blanks are part of the text.
+/// Shifts all lines by the same amount, because any further blanks are part of the text.
 fn write_block(lines: &[&str], column: usize, out: &mut String) {
     let old = lines.iter().find(|line| !line.trim().is_empty()).map_or(0, |line| blanks(line));
     for line in lines {

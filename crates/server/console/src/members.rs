@@ -1,4 +1,4 @@
-//! Calls to the client URLs of other members, in the name of the person at the browser.
+//! Calls to the client URLs of other members, on behalf of the console's user.
 
 use super::Caller;
 use client::Client;
@@ -54,7 +54,8 @@ impl Members {
         if urls.is_empty() {
             return Err(Status::unavailable("the member has not started yet"));
         }
-        // The token is sent before it is known who listens, and a local URL of a remote member leads to somebody else.
+        // The token is sent before the listener's identity is known, and a remote member's local URL would lead to a
+        // different process.
         if !member.peer_urls.iter().all(|url| is_local(url)) {
             urls.retain(|url| !is_local(url));
         }
@@ -128,7 +129,7 @@ fn usable_urls(urls: &[String]) -> Vec<&str> {
     urls.iter().map(String::as_str).filter(|url| is_tls(url) || !has_tls).collect()
 }
 
-/// Whether a URL leads to the machine of whoever uses it.
+/// Whether a URL leads to the local machine, wherever it is used.
 fn is_local(url: &str) -> bool {
     let Some((scheme, authority)) = url.split_once("://") else { return false };
     let host = host_name(authority);

@@ -38,7 +38,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     }))
 }
 
-/// For those who may add a member, which should get the same flags.
+/// The flags that a new member should also get. Only for callers that may add a member.
 pub async fn common_flags(console: &Console, caller: &Caller) -> Result<Value, Status> {
     caller.credentials().require(&console.handle, Method::MemberAdd.privilege()).await.map_err(status)?;
     Ok(json!({ "flags": console.shared.common_flags }))

@@ -1,7 +1,8 @@
 //! The user's token, kept apart from the authentication of a proxy in front of the console.
 //!
 //! Such a proxy uses `Authorization` and the status 401 for itself. So the pages send the token in a header of their
-//! own, and never get that status: a browser would take it for a refusal of the proxy's password, and forget that.
+//! own, and never get that status: a browser would treat it as a refusal of the proxy's password, and forget that
+//! password.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, StatusCode, header};

@@ -23,7 +23,7 @@ pub struct TextRequest {
     text: String,
 }
 
-/// Runs a parser for a user, away from the threads of clients.
+/// Runs a parser on a user's text, outside the client threads.
 pub async fn parse_in_turn<T: Send + 'static>(
     console: &Console,
     caller: &Caller,

@@ -1,4 +1,4 @@
-//! What only the file system knows: when certificates end, how much room is left, and whether the next start would find
+//! Facts from the file system: when certificates expire, how much space is free, and whether the next start would find
 //! the files that it needs.
 
 use crate::next_start::{Start, check_writable, unusable};
@@ -32,7 +32,7 @@ pub struct Files {
 
 struct Inventory {
     certificates: Certificates,
-    /// Those of the database and of the log, with the setting that names them.
+    /// The directories of the database and of the log, each with the setting that names it.
     folders: [(&'static str, PathBuf); 2],
     start: Start,
     integrity: Arc<IntegrityDriver>,
@@ -42,7 +42,7 @@ struct Inventory {
 #[derive(Clone, Default)]
 pub struct Found {
     pub certificates: Vec<CertificateFacts>,
-    /// The free bytes of the folder that has the least.
+    /// The free bytes and the path of the directory with the least free space.
     pub room: Option<(u64, String)>,
     pub path_without_inodes: Option<String>,
     pub unusable: Vec<UnusableFile>,

@@ -1,5 +1,5 @@
-//! How much of a large store is history, and under which prefix. That takes a pass over the key index, so a result is
-//! used for a hundred times as long as it took, or until the next compaction.
+//! Measures how much of a large store is history, and under which prefix. That takes a pass over the key index, so a
+//! result is cached for a hundred times as long as it took to compute, or until the next compaction.
 
 use bytes::Bytes;
 use mvcc::Image;
@@ -21,7 +21,7 @@ struct Counted {
 }
 
 impl History {
-    /// The total and the prefix with the most. Empty while they are not known.
+    /// The total history, and the prefix with the most. Empty while they are not known.
     pub async fn of(&self, keys: &Image) -> Vec<PrefixUsage> {
         let fits = |counted: &Counted| counted.compact_revision == keys.compact_revision();
         let mut counted = self.0.last().filter(|counted| fits(counted) && Instant::now() < counted.stale_at);

@@ -1,4 +1,4 @@
-//! Whether the password with which this member would join again is still that of root.
+//! Checks whether the password with which this member would rejoin is still root's password.
 
 use config::Config;
 use member::context::MemberContext;

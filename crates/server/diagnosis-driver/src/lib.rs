@@ -1,6 +1,6 @@
 //! Gathers the facts for a diagnosis: this member's own, and those of the others through their peer URLs. Nothing is
-//! sent until somebody asks. The work runs on the thread of the peer protocol, so that busy clients don't make a link
-//! look slow.
+//! sent until the facts are requested. The work runs on the thread of the peer protocol, so that busy clients don't
+//! make a link look slow.
 
 mod files;
 mod history;
@@ -53,7 +53,7 @@ pub struct Doctor {
     settings: Vec<Setting>,
     compacts_by_itself: bool,
     wants_auth: bool,
-    /// Those of the flags. Empty for the default, which says nothing about where the member is.
+    /// The peer URLs from the flags. Empty for the default, which says nothing about where the member is.
     peer_urls: Vec<String>,
     forces_new_cluster: bool,
     join_password: join_password::JoinPassword,
@@ -63,7 +63,7 @@ pub struct Doctor {
     history: history::History,
     unchecked: unchecked::Unchecked,
     links: Latest<Vec<LinkFacts>>,
-    /// For those who are about to act. They don't take the result of a routine check, which may have begun long before.
+    /// The links for callers that are about to act on them. The result of a routine check may be too old for that.
     fresh_links: Latest<Vec<LinkFacts>>,
     all: Latest<ClusterFacts>,
     readiness: Latest<(Vec<MemberReadiness>, Option<tokio::time::Instant>)>,
@@ -179,8 +179,8 @@ impl Doctor {
         self.timeline.lock()
     }
 
-    /// Why this member commits no writes, with the name of the check. Heartbeats, and so linearizable reads, go on while
-    /// disks hang, so a read alone would miss this. In etcd they don't.
+    /// Why this member commits no writes, with the name of the health check. Unlike in etcd, heartbeats and
+    /// linearizable reads keep working while disks hang, so a test read alone would miss this.
     pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let why = "entries have waited for seconds, for a disk or for the network; run `etcdctl doctor`";
         self.member.gauges.are_writes_stalled().then(|| ("writes", why.to_owned()))
@@ -235,7 +235,7 @@ impl Doctor {
         responses.await.into_iter().flatten().flatten().collect()
     }
 
-    /// The work goes on if the caller gives up, so that the next one finds its result.
+    /// Spawns the work, so that it continues if the caller gives up, and the next caller finds its result.
     ///
     /// Boxed, so that the work is not compiled again in each crate that awaits it.
     fn spawn<T: Send + 'static>(

@@ -13,13 +13,14 @@ use proto::reports::member_facts::Detail;
 use proto::reports::{LinkFacts, MemberFacts};
 use std::time::{Duration, Instant, SystemTime};
 
-/// The quickest round trip counts. One below [`QUICK`] ends the measurement.
+/// The number of round trips to measure. The fastest one counts, and one below [`QUICK`] ends the measurement early.
 const ROUND_TRIPS: usize = 3;
 const QUICK: Duration = Duration::from_millis(5);
-/// An old connection goes on although a new one would fail, for example for a changed certificate or name.
+/// Connections are replaced at this age. An old connection keeps working even if a new one would fail, for example
+/// after a certificate or name has changed.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// Apart from those of other requests, since forwarded calls must not delay a measurement.
+/// Connections that are separate from those of other requests, so that forwarded calls don't delay a measurement.
 pub(crate) struct Connections {
     dialing: Dialing,
     current: Mutex<(Instant, PeerClient)>,
@@ -178,7 +179,7 @@ impl Doctor {
             }
             Ok(Err(error)) => error.to_string(),
             Err(RequestError::Status { status: 404, .. }) => {
-                // Only a member without this route is excused. After any other error, it counts as failed.
+                // Only a member that lacks this route is excused. After any other error, the member counts as failed.
                 detail = Detail::Version;
                 "it runs etcd, or an earlier Quorate".to_owned()
             }

@@ -14,7 +14,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 /// The history is counted in a store above a quarter of its quota, or above this.
 const LARGE_BYTES: i64 = 512 << 20;
-/// Members share a measurement that is in progress, but none that has ended. To wait for another one could exceed their timeout.
+/// Members share a measurement that is in progress, but not one that has ended. Waiting for a second measurement could
+/// exceed their timeout.
 const LINKS_AGE_MAX: Duration = Duration::from_nanos(1);
 const REFUSAL_AGE_MAX: Duration = Duration::from_secs(15);
 const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
@@ -23,7 +24,7 @@ impl Doctor {
     pub(crate) async fn gather_own(&self, proof: WriteProof) -> MemberFacts {
         let (member, id) = (&self.member, self.member.identity.member_id);
         if proof != WriteProof::Recent {
-            // Somebody is about to act, and may have changed a certificate a moment ago.
+            // The caller is about to act, and may have changed a certificate a moment ago.
             self.peers.renew();
         }
         let others = member.published.reader.view().members().to_proto();

@@ -1,11 +1,11 @@
-//! Whether a client would get into the peer port, where no permission is checked.
+//! Checks whether a client could connect to the peer port, where no permissions are checked.
 
 use crate::Certificates;
 use config::Url;
 use std::net::IpAddr;
 use tls::Acceptor;
 
-/// Why it would, for a member that listens for peers at `urls`. May block.
+/// Why a client could connect, for a member that listens for peers at `urls`. May block.
 pub fn opening(certificates: &Certificates, urls: &[Url]) -> Option<String> {
     // Without TLS for clients, the operator trusts the network even with the passwords.
     let clients = certificates.of_clients.as_ref()?;

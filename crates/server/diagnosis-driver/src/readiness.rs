@@ -1,4 +1,4 @@
-//! Which members the cluster can count on now. All evidence is younger than the question.
+//! Determines which members the cluster can count on now. All evidence is gathered after the request arrives.
 
 use crate::Doctor;
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
@@ -26,14 +26,15 @@ impl Doctor {
             tokio::time::sleep_until(next).await;
         }
         let next = Instant::now() + INTERVAL_MIN;
-        // One entry probes all disks, and makes the list of members current. An entry from each member would queue up several
-        // syncs, for which a leader on a slow disk hands over.
+        // One entry probes all disks, and brings the member list up to date. An entry from each member would queue up
+        // several syncs, which would make a leader on a slow disk hand over.
         let proof = if self.can_write_now().await { WriteProof::Read } else { WriteProof::Fresh };
         let mut facts = self.gather_all(proof).await;
         let others = facts.members.iter().filter(|member| member.id != self.member.identity.member_id);
         let told = others.filter_map(|member| Some((member, facts.facts.iter().find(|told| told.id == member.id)?)));
         let last_looks = told.filter(|(_, told)| told.detail() > Detail::Nothing).map(async |(member, told)| {
-            // Members of etcd try nothing themselves, nor does a member that had no leader a moment ago.
+            // Members that run etcd make no test read themselves, and neither does a member that had no leader a moment
+            // ago.
             let read = OptionFuture::from(told.read.is_none().then(|| self.read_at(member)));
             let (read, is_stopping) = tokio::join!(read, self.is_stopping(member));
             (Trial { member_id: member.id, read, ..Trial::default() }, is_stopping)

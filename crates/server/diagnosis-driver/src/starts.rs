@@ -1,4 +1,4 @@
-//! The file `member/starts`, by which a start knows how earlier processes have ended.
+//! The file `member/starts`, from which a start learns how earlier processes ended.
 //!
 //! Each line has the time of a restart in seconds since 1970, and `crash` or `stop` for what came before it. The last
 //! line is `running`, or `stopped` after a clean stop. The file only informs, so it is not synced, and errors in reading

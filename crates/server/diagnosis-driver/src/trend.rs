@@ -1,4 +1,4 @@
-//! The member's counters over the last minute, for facts that one moment can't show.
+//! The member's counters over the last minute, for facts that a single sample can't show.
 
 use diagnosis::timeline::millis;
 use member::context::MemberContext;

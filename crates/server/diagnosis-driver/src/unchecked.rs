@@ -1,5 +1,5 @@
-//! The instances with a health check, in a cluster whose members all run without the service registry. Counting them
-//! reads each record, so a result is used for a hundred times as long as it took.
+//! Counts the instances with a health check, in a cluster where no member runs the service registry. Counting reads
+//! each record, so a result is cached for a hundred times as long as it took to compute.
 
 use mvcc::Image;
 use proto::quoratepb::ServiceFacts;
@@ -37,7 +37,7 @@ fn count(keys: &Image, first: &[u8], end: &[u8]) -> Counted {
     Counted { instances, stale_at: began + began.elapsed() * REUSE_FACTOR }
 }
 
-/// Nobody would check a record that is invalid or can't be read.
+/// No member would check a record that is invalid or can't be read.
 fn has_check(keys: &Image, key: &[u8]) -> bool {
     let (Ok(Key::Instance(id)), Ok(Some(pair))) = (Key::parse(key), keys.get_kv(key, 0)) else { return false };
     Instance::read(&id, &pair.value, pair.mod_revision, pair.lease).is_ok_and(|instance| instance.check.is_some())

@@ -1,4 +1,4 @@
-//! The Activity service: who is busy on this member, and the state of its audit log.
+//! The Activity service: which callers are busy on this member, and the state of its audit log.
 
 use super::call::admission::admit;
 use crate::handlers::peer_of;

@@ -42,7 +42,8 @@ impl DoctorService {
     }
 }
 
-/// The facts that a caller may see. Without a leader nobody can log in, so then everybody may see those of a user.
+/// The facts that a caller may see. Without a leader nobody can log in, so every caller may then see what a logged-in
+/// user could.
 pub async fn facts_for(
     handle: &MemberHandle,
     doctor: &Arc<Doctor>,

@@ -151,8 +151,8 @@ impl Services {
 
     fn admit(self: &Arc<Self>, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
         match admission::admit_method(&self.handle, call.method(), request.headers()) {
-            // The clients of a leader that has ended arrive just during the election, and a refusal would fail their calls
-            // and end their watches for good. Members of etcd still believe in the old leader then.
+            // When a leader stops, its clients arrive here during the election. A refusal would fail their calls and
+            // end their watches permanently. Members that run etcd still believe in the old leader at that time.
             Ok(()) if admission::lacks_leader(&self.handle, request.headers()) => {
                 let services = self.clone();
                 Box::pin(async move {

@@ -1,4 +1,4 @@
-//! What a watch stream tells the diagnosis: signs that its client misses events, or waits for a lock.
+//! Reports symptoms on a watch stream to the diagnosis: signs that its client misses events, or waits for a lock.
 
 use bytes::Bytes;
 use member::handle::MemberHandle;
@@ -49,8 +49,8 @@ impl WatchSymptoms {
     }
 }
 
-/// A key of a lock is empty, and ends with the ID of its lease. Those of elections have a value, and their waiters are
-/// standbys.
+/// A lock's key has an empty value, and ends with the ID of its lease. Election keys have a value, and are ignored
+/// because their waiters are standbys.
 pub fn note_wait_for(handle: &MemberHandle, key: &[u8]) {
     let name = key.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
     let is_named_like_one =

@@ -1,4 +1,4 @@
-//! Repairs for a member that can't start. It asks the others without running itself.
+//! Repairs a member that can't start. It asks the other members without running itself.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use wal::{MemberDir, WalError};
 use crate::fetch::{self, FetchError};
 use crate::survey::Peers;
 
-/// Long enough for the others to start after a power failure, and to compare themselves. Then the process ends, so that
-/// its supervisor shows that something is wrong.
+/// Long enough for the other members to start after a power failure and to compare their data. After that the process
+/// exits, so that its supervisor shows that something is wrong.
 pub const REPAIR_WAIT_MAX: Duration = Duration::from_secs(30);
 pub const PAUSE: Duration = Duration::from_millis(500);
 
-/// Why the member stays as it is.
+/// Why the member was not repaired.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairFailure {
     #[error("its log can't be read either: {0}")]
@@ -118,7 +118,8 @@ pub struct Listing {
     pub is_paused: bool,
 }
 
-/// Whether that member may join anew. `set_aside_ages` are those of the folders from earlier times that it did.
+/// Whether the member may rejoin as a new one. `set_aside_ages` are the ages of the directories that earlier rejoins
+/// have left.
 pub async fn may_rejoin(
     config: &Config,
     dialing: Dialing,

@@ -1,4 +1,5 @@
-//! Notices files that are deleted or replaced under a running member. It would go on writing to them, and lose it all at its end.
+//! Detects files that are deleted or replaced under a running member. The member would keep writing to the old files,
+//! and lose everything when it stops.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,12 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use wal::MemberDir;
 
-/// An idle member applies nothing, so a file that it has not opened after so many looks is foreign too.
+/// An idle member applies nothing, so a file also counts as foreign if the member has not opened it after this many
+/// checks.
 const IDLE_CHECKS_MAX: u32 = 3;
 
 pub(crate) struct DirectoryWatch {
     log_dir: PathBuf,
-    /// The device and the inode, which tell the directory from a new one with its name.
+    /// The device and the inode, which distinguish the directory from a new one with the same name.
     log_dir_identity: Option<(u64, u64)>,
     /// It has the log too, unless that is in `--wal-dir`.
     member_dir: PathBuf,
@@ -26,21 +28,21 @@ pub(crate) struct DirectoryWatch {
     lacks_database: AtomicBool,
 }
 
-/// Tells a copy that was put in the place of the last segment from a segment that the member has begun itself.
+/// Distinguishes a copy that has replaced the last segment from a segment that the member has created itself.
 #[derive(Default)]
 struct OpenSegment {
     identity: Option<(u64, u64)>,
-    /// A file that was not open at the previous look. The member may just have been opening it.
+    /// A file that was not open at the previous check. The member may just have been about to open it.
     doubted: Option<(u64, u64)>,
 }
 
-/// Tells a file that was put in the place of the database from a snapshot that the member has installed itself.
+/// Distinguishes a file that has replaced the database from a snapshot that the member has installed itself.
 #[derive(Default)]
 struct OpenDatabase {
     identity: Option<(u64, u64)>,
-    /// The applied index when the file with its name was first seen not to be open.
+    /// The applied index at the time when the file at this path was first found not to be open.
     doubted_at: Option<u64>,
-    /// The looks since then at which no snapshot was being installed.
+    /// The number of checks since then during which no snapshot was being installed.
     idle_checks: u32,
 }
 
@@ -68,7 +70,8 @@ impl DirectoryWatch {
         }
     }
 
-    /// Other errors than a missing file show nothing: the process may only be out of descriptors.
+    /// Checks whether something is missing. Errors other than a missing file prove nothing, because the process may
+    /// just be out of file descriptors.
     pub fn look(&self, applied_index: u64, is_installing: bool) -> Option<Missing> {
         if self.is_log_gone() {
             return Some(Missing::Log);

@@ -81,7 +81,8 @@ impl IntegrityDriver {
         if (request.cluster_id, request.member_id) != (identity.cluster_id, identity.member_id) {
             return Err(Refusal::OtherMember);
         }
-        // A forced cluster keeps its ID, but its history is not that of the members that it has dropped.
+        // A cluster keeps its ID after `--force-new-cluster`, but its history differs from that of the members that it
+        // has dropped.
         let is_from_member = self.member.published.reader.view().members().get(request.sender_id).is_some();
         if is_from_member && request.sender_unopened {
             self.unopened.lock().insert(request.sender_id, Instant::now());
@@ -94,7 +95,7 @@ impl IntegrityDriver {
             return Ok(IntegrityResponse { facts: Some(self.current_facts().await), ..IntegrityResponse::default() });
         };
         let mut slot = self.donor.transfer.try_lock().map_err(|_| Refusal::Busy)?;
-        // A member that begins anew has given up its earlier transfer.
+        // A member that starts a new transfer has abandoned its earlier one.
         slot.take_if(|known| request.transfer == 0 && known.receiver_id == sender_id);
         let (transfer, response) = match request {
             DatabaseRequest { transfer: 0, .. } if slot.is_some() => return Err(Refusal::Busy),
@@ -126,7 +127,7 @@ impl IntegrityDriver {
         if source.last().index < index_min {
             return Err(Refusal::Behind(index_min));
         }
-        // Afterwards, so that the facts are not those of an earlier database.
+        // Check after taking the snapshot, so that the facts don't describe an earlier database.
         if !integrity::repair::can_donate(&self.current_facts().await) {
             return Err(Refusal::Unfit);
         }

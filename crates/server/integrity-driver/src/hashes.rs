@@ -21,8 +21,8 @@ pub(crate) struct ReportedHashes {
 }
 
 impl ReportedHashes {
-    /// Asks once for each compaction, and one round after it: a member that has not finished would hash all its keys anew.
-    /// Returns the new answers, with `None` for each member that has given none.
+    /// Asks for the hashes once per compaction, one round after it, because a member that has not finished it would
+    /// hash all its keys again. Returns the new answers, with `None` for each member that gave none.
     pub async fn update(&mut self, peers: &Peers, survey: &Survey, own_revision: i64) -> Vec<Option<CompactionHash>> {
         self.newest.retain(|id, _| survey.members.iter().any(|member| member.id == *id));
         let revision = std::mem::replace(&mut self.seen_revision, own_revision);

@@ -45,7 +45,7 @@ pub struct IntegrityDriver {
     dir: MemberDir,
     repairs_itself: bool,
     has_corruption_check: bool,
-    /// Its own connections, so that a database on its way delays no forwarded call.
+    /// A client with its own connections, so that the transfer of a database does not delay forwarded calls.
     peers: survey::Peers,
     /// `scrubbed_ms_ago` and `paused` are computed on demand.
     facts: Mutex<IntegrityFacts>,
@@ -59,7 +59,8 @@ pub struct IntegrityDriver {
     /// Taken by [`IntegrityDriver::start`].
     order_queue: Mutex<Option<mpsc::Receiver<RepairOrder>>>,
     gate: snapshot_gate::SnapshotGate,
-    /// The repairs so far. Damage that a thread has met in an earlier database must not count against the present one.
+    /// The number of repairs so far. Damage that a thread has found in an earlier database must not be attributed to
+    /// the current one.
     repairs: AtomicU64,
     equal_hashes_revision: AtomicI64,
     tried_hashes_revision: AtomicI64,
@@ -215,7 +216,7 @@ impl IntegrityDriver {
         }
     }
 
-    /// Must be read before the database whose damage is then noted.
+    /// Read this before reading the database, and pass it on when reporting damage.
     fn repairs(&self) -> u64 {
         self.repairs.load(Ordering::SeqCst)
     }
@@ -237,8 +238,8 @@ fn unix_secs() -> u64 {
     runtime::clock::unix_secs().unsigned_abs()
 }
 
-/// Must follow each verdict at once: until then, a member that differs could still send its database to a sound one.
-/// Callers hold the lock of the facts, so that an older verdict cannot overwrite a newer one.
+/// Call this immediately after each verdict. Until then, a member whose data differs could still send its database to a
+/// healthy one. Callers hold the lock on the facts, so that an older verdict cannot overwrite a newer one.
 fn publish_verdict(member: &MemberContext, facts: &IntegrityFacts) {
     member.gauges.set_data_unfit(!integrity::is_fit(facts));
     member.gauges.set_data_refuted(integrity::is_refuted(facts));

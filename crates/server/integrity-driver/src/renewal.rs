@@ -1,4 +1,5 @@
-//! Makes damaged files obsolete. A running member has all that they hold, in its memory or in its database.
+//! Makes damaged files obsolete by writing new ones. A running member has all their content in its memory or in its
+//! database.
 
 use member::handle::MemberHandle;
 use node::Event;
@@ -8,7 +9,7 @@ use state::command::Caller;
 use telemetry::metrics::Op;
 use tokio::sync::mpsc;
 
-/// Each one includes those before it.
+/// What to write. Each variant includes the previous ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Renewal {
     /// A commit, which writes a meta page and the file of checksums.

@@ -23,12 +23,14 @@ use crate::hashes::ReportedHashes;
 use crate::survey::Survey;
 use crate::{IntegrityDriver, RepairOrder, publish_verdict};
 
-/// The time between two looks at the applier, and between rounds while something is wrong.
+/// The time between two checks of the applier, and between rounds while something is wrong.
 const TICK: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
-/// A member is in a hurry for so many ticks after its start, or after a snapshot has made it unverified.
+/// After its start, or after a snapshot has made it unverified, a member runs a round on every tick for this many
+/// ticks.
 const FAST_TICKS: u32 = 10;
-/// Within so many ticks, an unverified member has found out whether it differs from those that it can be compared with.
+/// Within this many ticks, an unverified member has found out whether it differs from the members that it can be
+/// compared with.
 const COMPARISON_TICKS: u32 = 6;
 /// See `IntegrityFacts::recent_index`.
 const RECENT_TICKS: usize = 60;
@@ -193,11 +195,11 @@ impl Rounds<'_> {
         }
     }
 
-    /// A verdict is about one database. After a snapshot from a member of etcd, no comparison would end it soon.
+    /// A verdict applies to one database. After a snapshot from an etcd member, no comparison would clear it soon.
     fn forget_replaced_data(&mut self) {
         let driver = self.driver;
         let database = identity(&driver.dir.db()).ok();
-        // Somebody else may have put a file in its place.
+        // Another process may have replaced the file.
         let is_open = |file| is_written(file).unwrap_or(false);
         if database == self.database || driver.member.gauges.is_installing() || !database.is_some_and(is_open) {
             return;
@@ -215,7 +217,7 @@ impl Rounds<'_> {
         let call = self.driver.member.call_applier(move |applier| {
             needs.into_iter().for_each(|(id, needs_hashes)| applier.note_need_for_hashes(id, needs_hashes));
         });
-        // The next round tells an applier that is held up.
+        // If the applier is too busy now, the next round tells it again.
         let _late = timeout(crate::APPLIER_TIMEOUT, call).await;
     }
 

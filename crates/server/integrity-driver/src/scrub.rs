@@ -1,5 +1,5 @@
-//! The thread that reads all files of the member from the device, twice a day, to find damage before a request or a
-//! start does. Between its steps it looks whether the files are still there.
+//! The thread that reads all of the member's files from the device twice a day, to find damage before a request or a
+//! start does. Between its steps, it checks that the files still exist.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,13 +18,14 @@ use crate::renewal::Renewal;
 
 /// Small enough that a write to the log never waits long behind it.
 const STEP_BYTES: u64 = 128 << 10;
-/// Each step is followed by a pause of so many times its length, so a slow or busy disk gets less work.
+/// Each step is followed by a pause that is this many times as long, so a slow or busy disk gets less work.
 const STEP_PAUSE_FACTOR: u32 = 19;
 /// A member that has just started needs its disk to catch up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two scrubs, unless the first one has left something to check.
 const SCRUB_PAUSE: Duration = Duration::from_secs(12 * 3600);
-/// The pause before the scrub that checks a renewal, or a log that was not found sound. It doubles while that goes on.
+/// The pause before a scrub that checks a renewal, or a log that was not found intact. It doubles as long as the
+/// problem remains.
 const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(2);
 /// So often, a pause looks for a reason to end.
 const PAUSE_SLICE: Duration = Duration::from_secs(15);
@@ -58,7 +59,7 @@ pub(crate) fn run(driver: &IntegrityDriver, renewals: &mpsc::Sender<Renewal>) {
     }
 }
 
-/// Tests that damage the files of a running member can't wait for hours.
+/// Lets tests end the pause between scrubs. Tests that damage the files of a running member can't wait for hours.
 fn scrub_pause_failpoint() -> Result<(), String> {
     failpoint::fail!("betweenScrubs", std::convert::identity);
     Ok(())
@@ -89,7 +90,7 @@ impl Scrub<'_> {
     fn read_all(&mut self) -> Result<Option<Renewal>, Ended> {
         let began = Instant::now();
         self.is_log_sound = false;
-        // The log comes first: only a member that still runs can make up for damage there.
+        // The log comes first, because damage there can be fixed only while the member still runs.
         let for_log = self.read_log()?;
         for_log.inspect(|renewal| self.request(*renewal));
         self.read_database()?;
@@ -137,7 +138,7 @@ impl Scrub<'_> {
             }
         }
         let snapshot_index = member.published.status.get().snapshot_index;
-        // The reader takes a log whose first segments are gone for one that was purged.
+        // The reader mistakes a log whose first segments are lost for one that was purged.
         let lost = self.driver.needed_segments().err().filter(|error| matches!(error, WalError::FileNotFound { .. }));
         let lost = lost.map(|error| LogDamage { text: error.to_string(), obsolete_from: Some(u64::MAX) });
         let needed = log.damage().iter().rfind(|damage| damage.is_needed(snapshot_index)).or(lost.as_ref());
@@ -175,7 +176,7 @@ impl Scrub<'_> {
     }
 
     fn request(&self, renewal: Renewal) {
-        // If one waits already, the next scrub asks again.
+        // If a request is already queued, the next scrub asks again.
         let _is_waiting = self.renewals.try_send(renewal);
     }
 
@@ -235,7 +236,7 @@ impl Scrub<'_> {
         logging::error("the data was deleted or moved; this member no longer votes or takes writes", &fields);
     }
 
-    /// Also deals with the losses that a running member can make up for.
+    /// Finds a lost path. Also handles the losses that a running member can recover from.
     fn find_lost_path(&self) -> Option<PathBuf> {
         let IntegrityDriver { member, dir, directory, .. } = self.driver;
         let repairs = self.driver.repairs();

@@ -1,4 +1,4 @@
-//! Lets a snapshot from the leader wait for a comparison that begins after its arrival.
+//! Delays a snapshot from the leader until a comparison that began after its arrival has finished.
 
 use std::time::{Duration, Instant};
 

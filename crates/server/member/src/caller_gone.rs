@@ -1,14 +1,15 @@
-//! Whether the caller of a write has gone. Most calls are dropped then. Those that run on must not repeat their write.
+//! Tracks whether the caller of a write has gone. Most calls are dropped when that happens. Calls that keep running
+//! must not repeat their write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 tokio::task_local! {
-    /// Of all calls to [`CallerGone::scope`] that enclose the running code.
+    /// The flags of all calls to [`CallerGone::scope`] that enclose the running code.
     static ENCLOSING_SCOPES: Vec<CallerGone>;
 }
 
-/// A sign that a caller no longer waits for the response.
+/// A flag that is set when a caller no longer waits for the response.
 #[derive(Clone, Default)]
 pub struct CallerGone(Arc<AtomicBool>);
 
@@ -29,7 +30,7 @@ impl CallerGone {
     }
 }
 
-/// Whether the running call has been left by its caller.
+/// Whether the caller of the running call has gone.
 pub fn has_caller_gone() -> bool {
     ENCLOSING_SCOPES.try_with(|scopes| scopes.iter().any(CallerGone::is_set)).unwrap_or(false)
 }

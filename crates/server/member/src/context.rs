@@ -40,7 +40,7 @@ pub struct MemberContext {
     pub forwarding: Forwarding,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
-    /// Others must not take the member for unverified while its applier is too busy to answer.
+    /// Other members must not mistake this one for unverified while its applier is too busy to answer.
     pub was_verified_at_start: bool,
     pub archive: Option<Arc<SharedArchiveState>>,
     pub(crate) queues: RequestQueues,
@@ -58,7 +58,7 @@ impl MemberContext {
         self.queues.inbox.send(event);
     }
 
-    /// Lets responses that wait for their clients give up their old views. Never ends.
+    /// Makes responses that wait for their clients release their old views. Never ends.
     pub async fn refresh_views(self: Arc<Self>) {
         let mut lacked_room = false;
         loop {
@@ -71,7 +71,7 @@ impl MemberContext {
                 self.gauges.is_defragmenting(),
             );
             self.hubs.move_views(view.kv());
-            // The writes of other members' clients meet the quota only in the applier.
+            // Writes that come through other members are checked against this member's quota only in the applier.
             let lacks_room =
                 !self.settings.quota.fits(view.kv().size(), 1) && !self.settings.has_room_for_spare_pages();
             drop(view);
@@ -101,7 +101,7 @@ impl MemberContext {
     }
 }
 
-/// Who the member is.
+/// The member's identity.
 #[derive(Clone, Copy, Debug)]
 pub struct Identity {
     pub member_id: u64,
@@ -160,7 +160,7 @@ pub struct Published {
     pub leader: watch::Receiver<u64>,
 }
 
-/// Who a caller is.
+/// What is needed to identify callers.
 pub struct Authentication {
     /// Verifies tokens, and knows whether authentication is on.
     pub guard: Arc<Guard>,
@@ -223,7 +223,7 @@ impl Forwarding {
     }
 }
 
-/// The way of requests to the driver and the applier, and of replies back.
+/// The queues that carry requests to the driver and the applier, and replies back.
 pub(crate) struct RequestQueues {
     pub inbox: Inbox,
     pub applier: Arc<Combiner<ApplierItem>>,

@@ -27,7 +27,7 @@ const BATCH_MAX: usize = 4096;
 #[derive(Debug)]
 pub struct SharedStatus {
     status: Mutex<Status>,
-    /// Apart from the lock, since every call may read them.
+    /// Kept outside the lock, because every call may read them.
     is_learner: AtomicBool,
     has_leader: AtomicBool,
     leader_lost_at: Mutex<Option<Instant>>,
@@ -63,7 +63,7 @@ pub struct DriverLinks {
     pub metrics: Arc<Metrics>,
     pub clock: Clock,
     pub heartbeat: Duration,
-    /// Only for a member that joins anew if its log is damaged.
+    /// Set only for a member that rejoins as a new one if its log is damaged.
     pub lost_entries_mark: Option<(std::path::PathBuf, proto::etcdserverpb::Metadata)>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,
@@ -186,7 +186,7 @@ impl Worker<DriverMessage> for Driver {
 }
 
 fn fail(why: String, status: Status, links: &DriverLinks) -> ! {
-    // Without the mark, the next start only ends here again.
+    // If the mark can't be written, the next start just fails here again.
     let _unmarked = links.lost_entries_mark.as_ref().map(|(path, identity)| {
         let (last_index_min, last_index_max) = (status.applied, status.last_index);
         wal::LogSpan { identity: *identity, last_index_min, last_index_max }.write(&disk::RealDisk, path)

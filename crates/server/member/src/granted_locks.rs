@@ -1,5 +1,5 @@
-//! The keys of locks and elections that this member has lately granted to the calls that created them. No cleanup of such a
-//! key is on its way, so its holder can ask again without a write, as in etcd.
+//! The keys of locks and elections that this member has recently granted to the calls that created them. No cleanup of
+//! such a key is pending, so its holder can ask again without a write, as in etcd.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;

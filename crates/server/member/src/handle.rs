@@ -89,7 +89,7 @@ impl MemberHandle {
         drop(self.stop.clone().wait_for(|stop| *stop).await);
     }
 
-    /// Resolves once the leader has been unknown for so long that streams that require one are cancelled.
+    /// Resolves once no leader has been known for the time after which streams that require a leader are cancelled.
     pub async fn leaderless(&self) {
         let mut leader = self.shared.published.leader.clone();
         let timeout = self.shared.settings.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
@@ -273,7 +273,7 @@ impl MemberHandle {
         }
     }
 
-    /// The same for a member that repairs itself, with the snapshot that belongs to the database.
+    /// The same for another member's repair. Also returns the snapshot that belongs to the database.
     pub async fn donation(&self) -> Result<(Snapshot, mvcc::SnapshotSource), Failure> {
         let ticket = self.next_ticket();
         match self.ask_applier(ticket, ApplierMessage::Donate(ticket)).await? {
@@ -283,7 +283,8 @@ impl MemberHandle {
         }
     }
 
-    /// Waits until a view taken afterwards is linearizable. No view is if the cluster has other data than this member.
+    /// Waits until a view taken afterwards is linearizable. Fails if this member's data differs from the cluster's,
+    /// because then no view is.
     pub fn read_index(&self) -> impl Future<Output = Result<(), ClientError>> {
         match self.check_request(RequestKind::LinearizableRead) {
             Ok(()) => Either::Right(self.catch_up()),
@@ -296,8 +297,8 @@ impl MemberHandle {
         integrity::check_request(kind, self.shared.gauges.is_data_overruled())
     }
 
-    /// Like [`MemberHandle::read_index`], also if this member's data differs. For what an operator needs to look into that
-    /// and to repair it: logins, the members, and the state of the cluster.
+    /// Like [`MemberHandle::read_index`], but also works if this member's data differs. Use it for what an operator
+    /// needs to investigate and repair that: logins, the member list, and the state of the cluster.
     pub fn catch_up(&self) -> impl Future<Output = Result<(), ClientError>> {
         self.outbox.read_index()
     }

@@ -153,13 +153,14 @@ pub fn inbox(downstream: Downstream) -> (Inbox, DriverQueue) {
 }
 
 impl Inbox {
-    /// Errs with "too many requests" if the inbox is full, together with those that the thread has not submitted yet.
+    /// Fails with "too many requests" if the inbox is full, counting the requests that this thread has not submitted
+    /// yet.
     pub fn check_room(&self, unsubmitted: usize) -> Result<(), ClientError> {
         let is_full = self.queued.requests.load(Ordering::Relaxed) + unsubmitted >= REQUESTS_MAX;
         if is_full { Err(ClientError::RequestTooManyRequests) } else { Ok(()) }
     }
 
-    /// Whether so few requests wait that a stream may add several, without taking the room of other callers.
+    /// Whether the inbox is empty enough that a stream may add several requests without crowding out other callers.
     pub fn has_spare_room(&self, unsubmitted: usize) -> bool {
         self.queued.requests.load(Ordering::Relaxed) + unsubmitted < REQUESTS_MAX / 64
     }

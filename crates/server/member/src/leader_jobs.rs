@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// Work that the leader does at intervals.
 pub trait LeaderJob: Send + 'static {
-    /// The pause before each step. It also runs on followers, so that frequent elections can't put a step off.
+    /// The pause before each step. It also elapses on followers, so that frequent elections can't postpone a step.
     fn interval(&self) -> Duration;
 
     /// Takes one step, and logs what it did or why it failed. It may be dropped at any `await`.

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use telemetry::logging;
 use telemetry::metrics::Op;
 
-/// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
-/// waking the applier's thread. Anything that takes longer would delay the next write to the log.
+/// The most entries and bytes that the log writer applies itself if the applier is idle. For such small amounts, that
+/// is cheaper than waking the applier's thread. More work would delay the next write to the log.
 const APPLIED_MAX: usize = 16;
 const APPLIED_BYTES_MAX: usize = 64 << 10;
 

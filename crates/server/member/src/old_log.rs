@@ -1,4 +1,4 @@
-//! The thread that reads old log segments for peers, and removes those that nobody needs.
+//! The thread that reads old log segments for peers, and removes the segments that are no longer needed.
 
 use crate::inbox::Inbox;
 use disk::{Disk, RealDisk};

@@ -1,5 +1,5 @@
-//! The way of one thread's requests to the driver. They leave together at the end of a turn of the runtime, so only a
-//! group of them, and no single one, writes to memory that all threads share.
+//! Collects one thread's requests to the driver. They are submitted together at the end of a turn of the runtime, so
+//! the memory that all threads share is written once per group, not once per request.
 
 use crate::active_calls::ActiveCalls;
 use crate::context::MemberContext;

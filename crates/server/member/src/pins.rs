@@ -1,7 +1,9 @@
-//! Responses that hold a view of the store, or data read from it, while a slow client receives them. A view keeps old
-//! pages of the database from being used again, so each moves on to the newest view that has the same keys. Only a
-//! compaction prevents that. A response is cut if the file has grown meanwhile, and it stalls or has held its view for long.
-//! One that stalls is also cut if a defragmentation waits for it.
+//! Tracks responses that hold a view of the store, or data read from it, while a slow client receives them.
+//!
+//! A view keeps old pages of the database from being reused. So each response moves to the newest view that has the
+//! same keys, which only a compaction can prevent. A response that can't move is aborted if the file has grown in the
+//! meantime, and the response stalls or has held its view for a long time. A stalled response is also aborted if a
+//! defragmentation waits for it.
 
 use mvcc::View;
 use parking_lot::Mutex;
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// The interval of [`Pins::refresh`].
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// A client stalls if it takes nothing for this long. Data that can be read again is then dropped.
+/// A client counts as stalled if it reads nothing for this long. Data that can be read again is then dropped.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 const AGE_MAX: Duration = Duration::from_secs(600);
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
@@ -56,7 +58,7 @@ struct Cell<T> {
     since: Instant,
     age_max: Duration,
     used_at: Instant,
-    /// The size of the database when the view first had to stay.
+    /// The size of the database at the time when the response first could not move to a newer view.
     file_bytes: Option<u64>,
 }
 
@@ -66,7 +68,8 @@ impl Pins {
         self.register(Some(source), Some(move_to), AGE_MAX)
     }
 
-    /// Registers the source of a backup, which can't move on, and may take any time while it progresses.
+    /// Registers the source of a backup. It can't move to a newer view, and may take any time as long as it makes
+    /// progress.
     pub fn hold_backup<T: Send + 'static>(self: &Arc<Self>, source: T) -> Pinned<T> {
         self.register(Some(source), Some(|_, _| false), Duration::MAX)
     }
@@ -106,7 +109,7 @@ impl Pins {
         self.all().iter().filter_map(|response| response.held_since()).min().map(|at| at.elapsed()).unwrap_or_default()
     }
 
-    /// Moves responses to the newest view, and cuts those that do harm. `file_bytes` is the size of the database.
+    /// Moves responses to the newest view, and aborts those that do harm. `file_bytes` is the size of the database.
     pub fn refresh(&self, now: Instant, newest: &View, file_bytes: u64, is_defragmenting: bool) {
         self.all().iter().for_each(|response| response.refresh(now, newest, file_bytes, is_defragmenting));
     }

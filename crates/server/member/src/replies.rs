@@ -15,7 +15,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
 
-/// A thread takes so many consecutive tickets at a time. They share a shard, so threads rarely meet in one.
+/// A thread takes this many consecutive tickets at a time. They belong to the same shard, so threads rarely contend for
+/// one.
 pub(crate) const TICKETS_AT_ONCE: u64 = 64;
 const SHARDS: usize = 64;
 

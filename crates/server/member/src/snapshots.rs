@@ -38,7 +38,7 @@ impl SnapshotTimeout {
 /// Limits of time and rate for all databases that are sent to members.
 pub struct SendSettings {
     pub timeout: SnapshotTimeout,
-    /// Clients have a pace of their own, so that their snapshots don't hold up a member.
+    /// Snapshots for clients are paced separately, so that they don't delay a snapshot for a member.
     pub pace: SnapshotPace,
     pub state: StateReader,
     pub gauges: Arc<Gauges>,

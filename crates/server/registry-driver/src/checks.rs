@@ -1,4 +1,4 @@
-//! Drives the checker: makes its calls, and carries its requests to the other members and theirs to it.
+//! Drives the checker: makes its calls, and exchanges its requests with the other members.
 
 use crate::IsPaused;
 use crate::probe::Prober;
@@ -40,10 +40,10 @@ pub struct Checks {
     prober: Arc<Prober>,
     calls: JoinSet<(Call, Outcome)>,
     calls_max: usize,
-    /// Calls have a thread, and so an arena of the allocator, of their own. Between the instances, their buffers would
-    /// leave gaps of half the registry's size.
+    /// Calls run on their own thread, and so have their own arena of the allocator. Allocated between the instances,
+    /// their buffers would leave gaps of half the registry's size.
     calling: Handle,
-    /// Its own connections: forwarded calls must not make a member look absent.
+    /// A client with its own connections, so that forwarded calls can't make a member look absent.
     peers: PeerClient,
     requests: mpsc::Receiver<(Bytes, oneshot::Sender<Response>)>,
     exchanges: JoinSet<(u64, Reply)>,

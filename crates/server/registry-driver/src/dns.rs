@@ -22,7 +22,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 /// No question needs more.
 const REQUEST_BYTES_MAX: usize = 4096;
-/// Datagrams that are waiting are answered together. The way through the kernel would push our code out of the caches.
+/// Waiting datagrams are answered in batches, because each trip through the kernel evicts our code from the CPU caches.
 const BATCH_MAX: usize = 32;
 /// For a request and its response over TCP, with the idle time before.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -158,7 +158,7 @@ async fn serve_tcp(listener: TcpListener, zones: Arc<SharedZones>, connections_m
             tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             continue;
         };
-        // A new connection displaces the oldest, so idle ones keep nobody out.
+        // A new connection displaces the oldest, so that idle connections can't lock clients out.
         connections.retain(|connection| !connection.is_finished());
         if connections.len() >= connections_max
             && let Some(oldest) = connections.pop_front()

@@ -4,7 +4,7 @@ use mvcc::{EventKind, View};
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 
-/// To read an event from the history costs about as much as to look at so many keys in the index.
+/// Reading one event from the history costs about as much as visiting this many keys in the index.
 const KEYS_PER_EVENT: i64 = 8;
 
 pub struct Follower {

@@ -1,8 +1,8 @@
 //! Runs the service registry on a member: health checks, DNS, and copies for other programs. The crate `registry`
 //! decides; this one has the sockets and the clock.
 //!
-//! It has threads of its own, which exist only if a flag asks for them, and reads only published views. So it is not
-//! on the way of any request.
+//! It has its own threads, which exist only if a flag asks for them, and it reads only published views. So it is not on
+//! the path of any request.
 
 mod checks;
 mod datagrams;
@@ -61,8 +61,8 @@ impl Services {
         Ok((Services { config: config.services.clone(), prober, dns, sockets_max }, limits))
     }
 
-    /// Starts the threads, which end when the process is asked to. Nobody else may use `handle`, since what it has
-    /// queued ends with them. Returns the way to the checks, if this member runs them.
+    /// Starts the threads, which stop when the process is asked to end. No other code may use `handle`, because its
+    /// queued requests end with these threads. Returns the channel to the checks, if this member runs them.
     pub fn start(
         &self,
         handle: MemberHandle,
@@ -100,7 +100,7 @@ fn spawn(name: &str, handle: MemberHandle, work: impl Future<Output = ()> + Send
         thread_runtime.block_on(async {
             tokio::select! {
                 () = handle.stopped() => {}
-                // Otherwise the member would go on with answers that nobody keeps current.
+                // Otherwise the member would keep serving answers that are no longer updated.
                 failure = runtime::failed(tokio::spawn(work)) => runtime::fatal("the service registry has failed", &failure),
             }
         });

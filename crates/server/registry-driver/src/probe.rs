@@ -197,7 +197,7 @@ async fn get(stream: Box<dyn Duplex>, endpoint: &Endpoint) -> Result<HttpReply, 
         if let Some(location) = head.headers.get(header::LOCATION).filter(|_| head.status.is_redirection()) {
             return Ok(HttpReply::Redirect(String::from_utf8_lossy(location.as_bytes()).into_owned()));
         }
-        // An instance that sheds load is alive, and without it the others would get still more.
+        // An instance that sheds load is alive, and removing it would put even more load on the others.
         if head.status.is_success() || head.status == http::StatusCode::TOO_MANY_REQUESTS {
             return Ok(HttpReply::Passed(output));
         }

@@ -20,7 +20,8 @@ use tokio::time::MissedTickBehavior;
 const TICK: Duration = Duration::from_millis(50);
 /// The doctor's facts take a pass over all instances.
 const FACTS_INTERVAL: Duration = Duration::from_millis(500);
-/// After so many changes of keys, and then a pause, the memory that their calls and writes have left free is returned.
+/// After at least this many changes of keys and then a pause, the memory that their calls and writes have freed is
+/// returned to the system.
 const BURST_CHANGES_MIN: usize = 1000;
 const BURST_END: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -119,7 +120,7 @@ impl Worker {
         Ok(())
     }
 
-    /// An instance stays in the set until its copy is found right, whoever has written it.
+    /// An instance stays in the set until its copy is found correct, no matter which member wrote it.
     fn export_writes(&mut self, view: &StateView, may_put: bool) -> Result<Vec<Write>, mvcc::Error> {
         let mut writes = Vec::new();
         for (export, doubtful) in &mut self.readers.exports {

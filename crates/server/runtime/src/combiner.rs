@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// Turns after which a submitter leaves the rest to the owner.
 const SUBMITTER_TURNS: usize = 2;
-/// An idle queue keeps room for so many items, so that the next one needs no allocation.
+/// An idle queue keeps capacity for this many items, so that the next one needs no allocation.
 const KEPT_ITEMS_MAX: usize = 64;
 
 /// Processes the items of a queue.

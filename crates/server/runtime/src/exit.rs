@@ -31,8 +31,8 @@ impl Signal {
     }
 }
 
-/// Receives SIGTERM and SIGINT. While none of these exists, they end the process at once, unless it is stopping already.
-/// So no signal is lost between two phases of a process.
+/// Receives SIGTERM and SIGINT. While no value of this type exists, these signals end the process immediately, unless
+/// it is already stopping. So no signal is lost between two phases of a process.
 pub struct Signals {
     received: watch::Receiver<Option<Signal>>,
 }

@@ -12,7 +12,7 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
 
-/// A file that follows a value in memory. It is absent while the value is empty.
+/// A file that mirrors a value in memory. The file is absent while the value is empty.
 pub struct Mirror {
     path: PathBuf,
     content: Vec<u8>,

@@ -18,7 +18,8 @@ const EXTENSION: Duration = Duration::from_secs(600);
 
 static IS_READY: AtomicBool = AtomicBool::new(false);
 
-/// While this exists, the service manager does not give up a start. It would begin a long transfer anew for ever.
+/// While this exists, the service manager does not time out the start. Otherwise it would restart a long transfer again
+/// and again.
 pub struct StartTimeoutExtension {
     _ends_thread: Sender<()>,
 }

@@ -130,7 +130,8 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// Lowers the limits so that all listeners together have at most so many connections, but leaves other members enough.
+    /// Lowers the limits so that all listeners together have at most `connections`, but leaves enough for other
+    /// members.
     pub fn at_most(self, connections: u64) -> ConnectionLimits {
         let lowered = ConnectionLimits::of(connections.saturating_add(OWN_FDS).min(self.files as u64));
         ConnectionLimits {

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 /// The maximum number of connections that wait to be accepted. The kernel lowers it to its own setting, which Go uses too.
 const BACKLOG: i32 = 65_535;
-/// The kernel takes no more for a client that does not read. It would otherwise hold megabytes, which no budget sees.
+/// The most unsent bytes that the kernel buffers for a client that does not read. It would otherwise hold megabytes,
+/// which no budget counts.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 

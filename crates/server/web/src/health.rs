@@ -29,8 +29,8 @@ pub(super) async fn can_stop(context: &Context) -> Response<Body> {
     plain_text(if advice.is_safe { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, &advice.reason)
 }
 
-/// The reason why the member is unhealthy, or `None`. Many installations restart a member that fails this check, so one that
-/// commits writes passes, apart from alarms and conflicts.
+/// The reason why the member is unhealthy, or `None`. Many installations restart a member that fails this check, so a
+/// member that commits writes passes unless there are alarms or conflicts.
 async fn reason(context: &Context, excluded: &[String], serializable: bool) -> Option<String> {
     let status = &context.status;
     if let Some((member, alarm)) =

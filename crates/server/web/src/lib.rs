@@ -39,7 +39,8 @@ use member::failure::Failure;
 use member::handle::on_reader_thread;
 use telemetry::metrics::{self, Metrics};
 
-/// Tells members with `--join` whose address this is. They may have no login in this cluster.
+/// Tells members with `--join` which cluster and member this address belongs to. They may have no login in this
+/// cluster.
 pub const IDENTITY_PATH: &str = "/quorate/identity";
 
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -1,8 +1,9 @@
 //! Slows down the pings with which grpc-go measures the bandwidth.
 //!
-//! That client sends one whenever data arrives and the last one is answered. With small responses this doubles the reads
-//! and writes of both sides, although the result matters only if two thirds of its window, 43 KB, arrive during a ping.
-//! So the answer to a probe waits while the last one is recent and little data has followed it. Other pings never wait.
+//! That client sends such a ping (a *probe*) whenever data arrives and the last one has been answered. With small
+//! responses this doubles the reads and writes of both sides, although the result matters only if two thirds of its
+//! window, 43 KB, arrive during a ping. So the answer to a probe is delayed if the last probe was recent and little
+//! data has followed it. Other pings are never delayed.
 
 use super::Connection;
 use crate::frame::kind;

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 type Result<T> = std::result::Result<T, ConnectionError>;
 
 const WINDOW_BYTES_MAX: i64 = i32::MAX as i64;
-/// A later reset is no attack, because the stream has counted towards the limits meanwhile. After a stall of the server, all
-/// calls of a client may time out together.
+/// A reset after this time does not count as an attack, because the stream has counted towards the limits until then.
+/// After a stall of the server, all calls of a client may time out together.
 const RAPID_RESET_TIME: Duration = Duration::from_millis(500);
 
 /// A header block that awaits CONTINUATION frames.

@@ -105,8 +105,8 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Two members whose timeouts end together grant each other's pre-votes, and would then split the vote. So the one with the
-    /// higher ID gives up this attempt. Its timer runs on, in case the other one can't win.
+    /// Two members whose timeouts end together grant each other's pre-votes, and would then split the vote. So the one
+    /// with the higher ID gives up this attempt. Its timer keeps running, in case the other one can't win.
     pub(super) fn yield_to(&mut self, rival: u64) {
         if rival < self.id && matches!(self.role, Role::PreCandidate { .. }) {
             self.role = Role::Follower;

@@ -219,7 +219,7 @@ impl<S: Storage> Raft<S> {
             }
             // Already set. A refusal contains the term of its sender, which is 0 before its first election.
             MessageType::MsgPreVoteResp => {}
-            // It has a term only if it is bound.
+            // A proposal has a term only if it is bound to one.
             MessageType::MsgProp => {}
             MessageType::MsgReadIndex => message.term = 0,
             _ => message.term = self.term,

@@ -1,5 +1,6 @@
-//! Messages that two members save each other if both have agreed to it. Nothing here depends on a clock, and a member
-//! that is wrongly believed to have agreed only sees what a lossy network could cause, and a field that it ignores.
+//! Optimizations that save messages between two members if both have agreed to them. None of them depends on a clock.
+//! If a member is wrongly believed to have agreed, it only sees what a lossy network could cause, and a field that it
+//! ignores.
 
 use proto::raftpb::{Message, MessageType};
 
@@ -20,8 +21,8 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Whether the sender of a request for a read index and this leader are a quorum of this term. Then no later leader
-    /// had been elected when the reads began.
+    /// Whether the sender of a read-index request and this leader together form a quorum of this term. If so, no later
+    /// leader had been elected when the reads began.
     pub(super) fn is_confirmed_by_sender(&self, request: &Message) -> bool {
         let confirms = |id: u64| Some(u64::from(id == self.id || id == request.from));
         request.log_term == self.term && self.members.voters.committed_index(confirms) == 1
@@ -34,7 +35,7 @@ impl<S: Storage> Raft<S> {
         append.entries.is_empty() && is_new && self.shortcuts.contains(&append.from)
     }
 
-    /// Queues an append, as a part of the last message to its receiver if it continues that.
+    /// Queues an append. If it continues the last queued message to the same receiver, the two are merged.
     pub(super) fn send_merged(&mut self, mut append: Message) {
         if self.shortcuts.contains(&append.to)
             && let Some(last) = self.messages.iter_mut().rfind(|message| message.to == append.to)

@@ -248,8 +248,9 @@ impl<S: Storage> RawNode<S> {
         }
     }
 
-    /// Says whether a peer has agreed to save messages: merged appends, no response to a mere commit index, and no
-    /// heartbeats for a read that its sender confirms. At first none has.
+    /// Sets whether a peer has agreed to the optimizations that save messages: merged appends, no response to an append
+    /// that only carries a commit index, and no heartbeats for a read that its sender confirms. Initially no peer has
+    /// agreed.
     pub fn set_shortcuts(&mut self, peer: u64, are_agreed: bool) {
         if are_agreed {
             self.raft.shortcuts.insert(peer);
@@ -301,12 +302,13 @@ impl<S: Storage> RawNode<S> {
         self.raft.report_active(id);
     }
 
-    /// A barred member steps down and does not campaign. It still votes and appends.
+    /// Sets whether this member is barred from leading. A barred member steps down and does not campaign, but it still
+    /// votes and appends.
     pub fn set_barred(&mut self, is_barred: bool) {
         self.raft.set_barred(is_barred);
     }
 
-    /// The last term whose election a leader has asked for, as far as this member has seen; 0 if there is none.
+    /// The last term whose election was requested by a leader, as far as this member knows; 0 if there is none.
     pub fn handover_term(&self) -> u64 {
         self.raft.handover_term
     }

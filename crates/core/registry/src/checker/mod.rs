@@ -1,9 +1,10 @@
-//! Decides, on one member, which checks to run and what to write.
+//! Decides, on one member, which health checks to run and which results to write.
 //!
-//! The voters divide the checks among themselves, whoever leads. A failure that a network could cause counts only if a
-//! second member sees it too, unless no other member runs checks. Nothing is written while no state changes.
+//! The voters divide the checks among themselves, regardless of which one leads. A failure that the network could have
+//! caused counts only if a second member confirms it, unless no other member runs checks. Nothing is written unless a
+//! state changes.
 //!
-//! Only time in which this member could have seen an instance recover counts towards its removal.
+//! The time until a failed instance is removed runs only while this member would notice its recovery.
 
 mod peers;
 mod results;
@@ -27,23 +28,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The time between two requests to another member.
 pub const EXCHANGE_INTERVAL_MS: u64 = 100;
-/// So long after the start of another member's round, a member runs it itself if that one has ended meanwhile.
+/// If another member has stopped, this member takes over its round this long after the round's start.
 const TAKEOVER_MS: u64 = 400;
-/// A new instance is called at once, but thousands of them are not called all at once.
+/// The minimum time between the first calls of new instances. A new instance is called immediately, but thousands of
+/// them must not be called at the same moment.
 const FIRST_CALL_SPACING_MS: u64 = 1;
-/// What a second opinion may take beyond the check's timeout.
+/// The time that a confirmation by another member may take, in addition to the check's timeout.
 const CONFIRMATION_SLACK_MS: u64 = 5000;
-/// After a longer step of the clock, the process was suspended or the clock was set.
+/// If the clock jumps by more than this, the process was suspended or the clock was set.
 const CLOCK_STEP_MS_MAX: u64 = 5000;
 
-/// A call to make. It is handed back with its outcome.
+/// A call to make. The caller hands it back together with its outcome.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub id: InstanceId,
     pub check: Check,
     registration: i64,
     round: u64,
-    /// The member that wants a second opinion, and its count of failures.
+    /// The member that has asked for a confirmation, and its count of failures.
     asked_by: Option<(u64, u32)>,
 }
 
@@ -52,7 +54,7 @@ pub struct Checker {
     own: u64,
     is_active: bool,
     peers: BTreeMap<u64, Peer>,
-    /// In boxes, since the nodes of the map are half empty.
+    /// The values are boxed because the nodes of the map are half empty.
     tracked: BTreeMap<InstanceId, Box<Tracked>>,
     schedule: BTreeSet<(u64, InstanceId)>,
     waiting: Waiting,
@@ -224,7 +226,7 @@ impl Checker {
         if now_ms < tracked.start_of(round) + TAKEOVER_MS {
             return tracked.start_of(round) + TAKEOVER_MS;
         }
-        // Nobody has asked about this round, so it may have passed.
+        // No member has asked to confirm a failure in this round, so the check may have passed.
         if tracked.streak.last_round < round {
             tracked.streak = Streak::default();
         }
@@ -289,7 +291,7 @@ impl Checker {
         }
     }
 
-    /// What to write. A verdict stays until the instance shows it, or a later result replaces it.
+    /// The pending writes. A verdict stays pending until the instance's key reflects it, or a later result replaces it.
     pub fn writes(&self) -> impl Iterator<Item = (&InstanceId, &Verdict, Write)> {
         self.verdicts.iter().filter_map(|(id, verdict)| Some((id, verdict, self.tracked.get(id)?.write(verdict))))
     }

@@ -1,4 +1,4 @@
-//! The members that run checks, and what they tell each other.
+//! The members that run checks, and the messages between them.
 
 use crate::{Change, InstanceId};
 use serde::{Deserialize, Serialize};
@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 /// In one request or response.
 pub(super) const ITEMS_MAX: usize = 500;
 
-/// What each member sends each other one at short intervals. It names instances and never addresses: a member calls
-/// only what its own copy of the registry says.
+/// The request that each member sends to every other member at short intervals. It names instances, never addresses: a
+/// member calls only the addresses in its own copy of the registry.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Request {
     pub from: u64,
     pub questions: Vec<Question>,
-    /// Instances whose last results somebody wants to see. Such a request is from nobody, so it takes no answers.
+    /// Instances whose last results a client wants to see. Such a request names no sender, so the response carries no
+    /// answers to questions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub wanted_results: Vec<String>,
 }
@@ -24,7 +25,8 @@ pub struct Question {
     pub(super) instance: String,
     pub(super) fingerprint: u64,
     pub(super) round: u64,
-    /// In a row, with this one. The member that is asked goes on from there if the asking one ends.
+    /// The number of consecutive failures, including this one. If the asking member stops, the asked member continues
+    /// from this count.
     pub(super) failures: u32,
 }
 
@@ -52,13 +54,13 @@ pub struct Answer {
 pub struct Outcome {
     pub is_passing: bool,
     pub output: String,
-    /// The instance itself has said that it is not well. A second call would only be another sample of it.
+    /// The instance itself has reported that it is unhealthy, so a second call would not confirm anything.
     #[serde(skip)]
     pub is_own_report: bool,
     /// The member may not call the address, so it has learned nothing about the instance.
     #[serde(default)]
     pub is_forbidden: bool,
-    /// Nothing has come from the instance's host, so it may be the network that has failed.
+    /// The instance's host has not responded at all, so the network may have failed.
     #[serde(default)]
     pub is_silent: bool,
 }

@@ -1,10 +1,12 @@
-//! The last results of checks. They are not stored, so whoever wants to show them asks the members that have them.
+//! The last results of checks. They are not stored in keys, so a member that wants to show them asks the members that
+//! ran the checks.
 
 use super::{Request, Response};
 use crate::{Instance, Status};
 use proto::quoratepb::ServiceInstance;
 
-/// The status in a list for a result that nobody refreshes. It is never stored, so DNS and exports keep that result.
+/// The status that a list shows for a result that no member refreshes. It is never stored, so DNS and exports keep
+/// using the last result.
 pub const UNCHECKED: &str = "unchecked";
 
 /// Asks a voter only whether it runs checks.
@@ -31,8 +33,8 @@ pub fn results_request(instances: &[Instance]) -> Option<Vec<u8>> {
     (!request.wanted_results.is_empty()).then(|| serde_json::to_vec(&request).expect("invariant: it has no map"))
 }
 
-/// A member keeps its result when a check moves on to another, so the newest one counts, unless the state has changed
-/// since. An invalid response is like none.
+/// Adds the members' last results to the instances. A member keeps its result when a check moves to another member, so
+/// the newest result counts, unless the state has changed since. Invalid responses are ignored.
 pub fn with_last_results(instances: &[Instance], responses: &[impl AsRef<[u8]>]) -> Vec<ServiceInstance> {
     let responses: Vec<Response> =
         responses.iter().filter_map(|bytes| serde_json::from_slice(bytes.as_ref()).ok()).collect();

@@ -8,14 +8,14 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct Tracked {
     pub instance: Arc<Instance>,
-    /// Differs if the check calls something else. Members compare it before they give a second opinion.
+    /// Identifies what the check calls. Members compare it before they confirm each other's results.
     pub fingerprint: u64,
     /// The revision at which this member has first seen the registration. Results for another one are dropped.
     pub registration: i64,
     /// When this member has learned of the check.
     pub since_ms: u64,
-    /// When this member has learned of the instance's state, or of the end of its maintenance. A stored time may be from
-    /// before an outage or a restore.
+    /// When this member learned of the instance's state, or of the end of its maintenance. The stored time is not used,
+    /// because it may be from before an outage or a restore.
     pub state_since_ms: u64,
     /// Its place in the schedule.
     pub due_ms: u64,
@@ -86,8 +86,8 @@ impl Tracked {
         self.instance.check.as_ref().expect("invariant: only an instance with a check is tracked")
     }
 
-    /// Rounds begin at moments that depend only on the instance and the clock. So checks are spread evenly, and
-    /// keep their rhythm when they move to another member.
+    /// Rounds begin at times that depend only on the instance and the clock. So checks are spread evenly, and keep
+    /// their schedule when they move to another member.
     pub fn round_at(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.offset_ms) / self.check().interval_ms
     }
@@ -100,7 +100,8 @@ impl Tracked {
         self.instance.record.changes.is_empty()
     }
 
-    /// Whether both are of one registration. A member may have missed a deletion or another address in between.
+    /// Whether both belong to the same registration. A member may have missed a deletion or a change of address in
+    /// between.
     pub fn continues(&self, old: &Tracked) -> bool {
         let has_lost_state = self.is_new() && !old.is_new();
         let is_same_key = self.instance.create_revision == old.instance.create_revision;

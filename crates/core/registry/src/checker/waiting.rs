@@ -4,7 +4,7 @@ use super::Call;
 use crate::InstanceId;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Calls that may take longer get half of the sockets at most, so the other half is soon free again.
+/// Calls with a longer timeout get at most half of the sockets, so that the other half soon becomes free again.
 const SHORT_TIMEOUT_MS_MAX: u64 = 5000;
 
 #[derive(Debug, Default)]
@@ -15,9 +15,9 @@ pub(super) struct Waiting {
 
 #[derive(Debug, Default)]
 struct Services {
-    /// Those with calls that wait or run.
+    /// The services with calls that are waiting or running.
     by_name: BTreeMap<String, Service>,
-    /// Those with calls that wait, each once.
+    /// The services with waiting calls, each listed once.
     turns: VecDeque<String>,
     running: usize,
 }
@@ -42,7 +42,7 @@ impl Waiting {
         if !std::mem::replace(&mut service.has_turn, true) {
             services.turns.push_back(name.to_owned());
         }
-        // Another member has waited for its own call already.
+        // A confirmation goes first, because the other member has already waited for its own call.
         if call.asked_by.is_some() { service.calls.push_front(call) } else { service.calls.push_back(call) }
     }
 
@@ -70,7 +70,8 @@ impl Waiting {
 }
 
 impl Services {
-    /// A service gets a socket only while it has fewer than are free, so it leaves some for each newcomer.
+    /// Returns the next call to start. A service gets a socket only if it holds fewer than are free, so that some
+    /// remain for other services.
     fn start(&mut self, free: usize) -> Option<Call> {
         for _ in 0..if free == 0 { 0 } else { self.turns.len() } {
             let name = self.turns.pop_front()?;

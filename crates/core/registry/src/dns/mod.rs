@@ -35,9 +35,9 @@ pub struct Options {
     pub skydns_zones: Vec<Name>,
     /// Ends with `/`.
     pub skydns_prefix: String,
-    /// Of the name server of the zones, unless keys of SkyDNS give it others.
+    /// The addresses of the zones' name server, unless SkyDNS keys specify others.
     pub own_addresses: BTreeSet<IpAddr>,
-    /// The sources that get responses over UDP that are longer than their requests.
+    /// The networks that may get UDP responses which are longer than their requests.
     pub udp_networks: Networks,
 }
 
@@ -60,7 +60,7 @@ pub struct Zones {
 }
 
 struct Question<'a> {
-    /// As it was asked; some resolvers insist on their own spelling.
+    /// The name exactly as it was asked, because some resolvers require the same letter case in the response.
     name: &'a Name,
     kind: RecordType,
     /// More would not fit into the response.
@@ -96,7 +96,7 @@ impl Zones {
         self.services.set(id, instance.filter(is_shown).cloned());
     }
 
-    /// Takes a key under the prefix of SkyDNS, with the time to live of its lease. Errs if it is ignored.
+    /// Applies a key under the SkyDNS prefix, with the TTL of its lease. Fails if the key is ignored.
     pub fn set_skydns(&mut self, key: &[u8], value: Option<&[u8]>, lease_secs: Option<i64>) -> Result<(), String> {
         self.skydns.set(key.strip_prefix(self.options.skydns_prefix.as_bytes()).unwrap_or(key), value, lease_secs)
     }
@@ -204,7 +204,7 @@ impl Zones {
         Resolution { code, authority: found.answers.is_empty().then(|| self.soa(zone, negative_ttl_secs)), found }
     }
 
-    /// `None` unless the question is about the name server of the zone, or the name above that.
+    /// `None` unless the question is about the zone's name server or the parent of its name.
     fn name_server(&self, question: &Question<'_>, zone: &Name, ttl_secs: u32) -> Option<Found> {
         let labels = labels_below(question.name, zone)?;
         if labels != NAME_SERVER {

@@ -11,11 +11,11 @@ use std::net::IpAddr;
 const HEADER_BYTES: usize = 12;
 /// A compressed name that refers to the name of the question.
 const QUESTION_POINTER: u16 = 0xc000 | HEADER_BYTES as u16;
-/// What passes nearly every network without fragments.
+/// The largest UDP payload that passes nearly every network without fragmentation.
 const UDP_BYTES_MAX: u16 = 1232;
 /// Below the size at which the encoder would leave out records by itself.
 const TCP_BYTES_MAX: usize = 60_000;
-/// Of an address record whose name is compressed.
+/// The size of an address record with a compressed name.
 const RECORD_BYTES_MIN: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub enum ResponseKind {
 impl ResponseKind {
     /// Takes the result of [`Zones::respond`].
     pub fn of(response: Option<&[u8]>) -> ResponseKind {
-        // Exactly the responses from our zones have the flag AA.
+        // The flag AA is set if and only if the response comes from our zones.
         match response.map(|bytes| (bytes[2] & 0x04 != 0, bytes[2] & 0x02 != 0)) {
             Some((true, false)) => ResponseKind::Answered,
             Some((true, true)) => ResponseKind::Truncated,
@@ -52,7 +52,7 @@ impl Zones {
     pub fn respond(&self, bytes: &[u8], transport: Transport, random: &mut SmallRng) -> Option<Vec<u8>> {
         // Responding to a response could start a loop between two servers.
         let header = bytes.get(..HEADER_BYTES).filter(|header| header[2] & 0x80 == 0)?;
-        // More records than a question, OPT and a signature are not even parsed.
+        // A request with more records than a question, OPT and a signature is not parsed at all.
         let records: u32 = header[4..].chunks(2).map(|count| u32::from(count[0]) << 8 | u32::from(count[1])).sum();
         let request =
             (records <= 4).then(|| Message::from_vec(bytes).ok().or_else(|| without_options(bytes))).flatten();
@@ -96,8 +96,8 @@ impl Zones {
     }
 }
 
-/// Reads a question and its OPT record, but not the options in that. We implement none, so they are to be ignored
-/// (RFC 6891, 6.1.2), also those that the library can't read.
+/// Reads a question and its OPT record, but not the options in that record. We implement none, so they must be ignored
+/// (RFC 6891, 6.1.2), including those that the library can't parse.
 fn without_options(bytes: &[u8]) -> Option<Message> {
     let mut decoder = BinDecoder::new(bytes);
     decoder.read_slice(HEADER_BYTES).ok()?;
@@ -148,8 +148,8 @@ fn to_bytes(response: &Message) -> Result<Vec<u8>, ProtoError> {
     Ok(bytes)
 }
 
-/// Leaves out records until the response fits. Only missing additional records need no flag (RFC 2181, 9). Over TCP
-/// the flag would have no use, so the client gets a part of the answers.
+/// Drops records until the response fits. The truncation flag is set unless only additional records were dropped (RFC
+/// 2181, 9). Over TCP the flag would be useless, so the client just gets a part of the answers.
 fn encode(mut response: Message, bytes_max: usize, transport: Transport) -> Option<Vec<u8>> {
     loop {
         let length = match to_bytes(&response) {

@@ -1,7 +1,7 @@
-//! The names of services, in the forms of Consul.
+//! The DNS names of services, in the same forms as in Consul.
 //!
-//! The target of an SRV record is `HEX.addr`, whose digits spell the address. In the form of RFC 2782, the label
-//! `service` may be left out.
+//! The target of an SRV record is `HEX.addr`, whose digits encode the address. In the form of RFC 2782, the label
+//! `service` is optional.
 
 use super::{Found, Name, Options, Question, address_record, below, host_name, is_asked_for};
 use crate::{Host, Instance, InstanceId};
@@ -53,8 +53,8 @@ impl Services {
         }
     }
 
-    /// `None` if the name does not exist. A name with others below it exists, since resolvers that ask label by label
-    /// would stop there otherwise (RFC 8020).
+    /// `None` if the name does not exist. A name also exists if there are names below it, because resolvers that ask
+    /// label by label would otherwise stop there (RFC 8020).
     pub fn find(
         &self,
         labels: &[String],
@@ -118,7 +118,7 @@ fn addresses(
     ttl_secs: u32,
     random: &mut SmallRng,
 ) -> Vec<Record> {
-    // An alias can't stand beside other records, or beside a second alias.
+    // An alias can't coexist with other records or a second alias.
     let is_alias = instances.iter().all(|instance| matches!(instance.host, Host::Name(_)));
     instances
         .retain(|instance| is_alias || matches!(instance.host, Host::Address(own) if is_asked_for(own, question.kind)));
@@ -152,10 +152,11 @@ fn locations(instances: Vec<&Instance>, question: &Question<'_>, options: &Optio
     found
 }
 
-/// Each place goes to one of the remaining instances with a chance in proportion to its weight: all draw a waiting
-/// time with their weight as its rate. Only the places that are taken cost more than that draw.
+/// A weighted shuffle: each position goes to one of the remaining instances with a probability proportional to its
+/// weight. To do that, each instance draws an exponential waiting time with its weight as the rate. The instances are
+/// sorted lazily, so unused positions cost only that draw.
 fn shuffled<'a>(instances: Vec<&'a Instance>, random: &mut SmallRng) -> impl Iterator<Item = &'a Instance> + use<'a> {
-    // Floats without a sign have the order of their bits.
+    // Non-negative floats sort in the same order as their bits.
     let mut draw = |instance: &Instance| (random.random::<f64>().ln().abs() / f64::from(instance.weight)).to_bits();
     let times = instances.iter().enumerate().map(|(index, instance)| std::cmp::Reverse((draw(instance), index)));
     let mut order: std::collections::BinaryHeap<_> = times.collect();

@@ -79,14 +79,15 @@ impl Entry {
         Record::from_rdata(name.clone(), self.fields.ttl, data)
     }
 
-    /// The text that makes it a TXT record. external-dns notes its ownership in the text of an alias, which stays one.
+    /// The text that makes the entry a TXT record. external-dns records its ownership in the text of an alias, which
+    /// remains an alias.
     fn text(&self, kind: RecordType) -> &[u8] {
         let is_note = kind != RecordType::TXT && self.fields.text.contains("heritage=external-dns");
         if is_note { b"" } else { self.fields.text.as_bytes() }
     }
 
-    /// Whether it was written as such a record. The layout has no other way to write these records, so the alias must not hide
-    /// them.
+    /// Whether the entry was written to be a record of this type. The layout has no other way to express these records,
+    /// so the alias must not hide them.
     fn is_meant_as(&self, kind: RecordType, alias: &Entry) -> bool {
         match kind {
             // The text of a domain, beside its mail server or above the alias of one of its hosts.
@@ -156,7 +157,8 @@ impl SkyDns {
         for entry in entries.iter().filter(|_| kind == RecordType::SRV) {
             *weights.entry(entry.fields.priority).or_default() += f64::from(entry.fields.weight);
         }
-        // Of two entries for the same record the first key wins, unless chance must choose what fits.
+        // If two entries give the same record, the first key wins, unless there are too many records and a random
+        // choice is needed.
         if entries.len() > records_max {
             entries.shuffle(random);
         }
@@ -218,7 +220,7 @@ fn make_sets(records: &mut Vec<Record>, may_repeat: bool) {
     records.iter_mut().for_each(|record| record.ttl = lowest[&set_of(record)]);
 }
 
-/// `None` if a label would be taken for several.
+/// `None` if a label would be mistaken for several labels.
 fn labels(name: &Name) -> Option<Vec<String>> {
     let label = |label: &[u8]| (!label.contains(&b'/')).then(|| String::from_utf8_lossy(label).to_ascii_lowercase());
     name.iter().rev().map(label).collect()
@@ -252,8 +254,8 @@ impl Search<'_> {
         self.zones.iter().any(|zone| zone.zone_of(name))
     }
 
-    /// The one alias of a name, for all types. There is none beside an address, or at the top of a zone
-    /// (RFC 2181, 10.1). Of several targets outside of the zones, the first counts.
+    /// The single alias of a name, which applies to all record types. A name with an address has none, and neither has
+    /// the top of a zone (RFC 2181, 10.1). If there are several targets outside the zones, the first is used.
     fn alias<'e>(&self, name: &Name, entries: &[&'e Entry]) -> Option<(&'e Entry, &'e Name)> {
         let mut aliases = Vec::new();
         for entry in entries {

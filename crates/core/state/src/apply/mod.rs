@@ -57,8 +57,9 @@ impl ApplyContext<'_, '_> {
         }
         let fits = self.config.quota.fits(self.backend_bytes, self.cost(&command));
         let result = self.execute(command)?;
-        // The cluster does not depend on a learner, so a learner must not stop its writes. The voters' quotas bound its
-        // database too. A new learner applies the entries before its addition without being a member.
+        // The cluster does not depend on a learner, so a learner's quota must not stop the cluster's writes. The
+        // voters' quotas limit the learner's database too. A new learner also applies the entries before its addition,
+        // when it is not a member yet.
         if result.is_ok() && !fits && self.tables.members.is_voter(self.config.member_id) {
             // the write takes effect; only the response reports the exceeded quota
             self.effects.push(Effect::RaiseNoSpace);

@@ -102,8 +102,8 @@ impl AuthStore {
         self.roles.get(name).map(Arc::as_ref)
     }
 
-    /// Of everything but the hashes of passwords, which each member of etcd 3.4 salts on its own. The order of roles and
-    /// permissions does not count, since releases sort them differently.
+    /// A digest of everything except the password hashes, which each member of etcd 3.4 salts differently. The order of
+    /// roles and permissions is ignored, because releases sort them differently.
     pub(crate) fn digest(&self) -> u32 {
         // A fresh store gets the revision 1 from its first entry here, and from its start in etcd.
         hash(if self.enabled { "on" } else { "off" }, &self.revision.max(1).to_le_bytes()).wrapping_add(self.sum)

@@ -92,7 +92,7 @@ pub fn hash_for_entry(password: &str, cost: u32, salt: [u8; 16]) -> Result<Strin
     Ok(STANDARD.encode(parts.format_for_version(bcrypt::Version::TwoA)))
 }
 
-/// The user's stored hash in the form of [`hash_for_entry`], if it is one of this password with this cost. Slow by design.
+/// The user's stored hash in the form of [`hash_for_entry`], if it matches this password and this cost. Slow by design.
 pub fn unchanged_hash_for_entry(user: &User, password: &str, cost: u32) -> Option<String> {
     let parts: bcrypt::HashParts = std::str::from_utf8(&user.stored.password).ok()?.parse().ok()?;
     let is_unchanged = parts.get_cost() == cost && password.len() <= BYTES_MAX && verify(user, password).is_ok();

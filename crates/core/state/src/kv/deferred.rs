@@ -22,7 +22,8 @@ const TXN_RESPONSES: u32 = 3;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Deferred {
     pub response: ApplyResponse,
-    /// Each with the number of its operation, counted through nested transactions, which themselves have none.
+    /// Each list with the number of its operation. Operations are numbered through nested transactions, which get no
+    /// number themselves.
     lists: Vec<(usize, KeyList)>,
 }
 

@@ -10,8 +10,8 @@ use proto::leasepb;
 
 /// The smallest TTL with default timing: ceil(1.5 x election timeout).
 const TTL_SECS_MIN_DEFAULT: i64 = 2;
-/// The same with the longest election timeout. Each member of etcd raises a TTL to its own minimum, so shorter ones may
-/// differ between members.
+/// The smallest TTL with the longest election timeout. Each etcd member raises a TTL to its own minimum, so shorter
+/// TTLs may differ between members.
 const TTL_SECS_MIN_HIGHEST: i64 = 75;
 /// The largest TTL of a grant, in seconds.
 pub const TTL_SECS_MAX: i64 = 9_000_000_000;
@@ -26,8 +26,9 @@ pub fn proposed_ttl(requested_secs: i64, ttl_secs_min: i64) -> i64 {
     }
 }
 
-/// The TTL of the lease that a log entry grants. Members of etcd and of earlier releases propose a TTL as it was
-/// requested, and each raises it to its own minimum. No flag may count here, so the default minimum does.
+/// The TTL of the lease that a log entry grants. Members that run etcd or earlier releases propose a TTL as it was
+/// requested, and each raises it to its own minimum. No flag may affect the result here, so the default minimum is
+/// used.
 fn granted_ttl(proposed: i64) -> i64 {
     if proposed == TTL_OF_ONE_SECOND { 1 } else { proposed.max(TTL_SECS_MIN_DEFAULT) }
 }
@@ -153,7 +154,7 @@ impl LeaseTable {
 }
 
 impl Lease {
-    /// Of the id and the TTL. Its keys are in the digest of the records.
+    /// A digest of the id and the TTL. The lease's keys are covered by the digest of the records.
     fn digest(&self) -> u64 {
         let ttl_secs = self.ttl_secs.max(TTL_SECS_MIN_HIGHEST);
         let hash = (self.id as u64 ^ (ttl_secs as u64).rotate_left(32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -1,9 +1,9 @@
-//! Whether an entry may add a learner beside others.
+//! Decides whether an entry may add a learner if the cluster already has some.
 //!
 //! etcd decides that at apply by each member's own `--max-learners`, and its log does not record the result. Members whose
 //! flags differ then get different member lists. This crate reads no flag at apply:
 //!
-//! - A leader writes its limit into the entry, unless it can follow a member that goes by its own flag.
+//! - A leader writes its limit into the entry, unless it can follow a member that uses its own flag.
 //! - For any other such entry, the applier asks the cluster what became of it ([`crate::State::undecided_learner`]).
 
 use proto::errors::ClientError;
@@ -17,7 +17,7 @@ use crate::versions::Version;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UndecidedLearner {
     pub id: u64,
-    /// The learners that the cluster has without it.
+    /// The number of learners that the cluster has besides this one.
     pub other_learners: usize,
 }
 
@@ -58,7 +58,7 @@ pub(super) fn change_rules(change: &ConfChange, cluster: Option<Version>, is_adm
 }
 
 impl Membership {
-    /// The learner of a change that is valid apart from a limit which the log does not have.
+    /// The learner that a change adds, if the change is otherwise valid but the log does not have the limit.
     pub(crate) fn undecided_learner(&self, change: &ConfChange, cluster: Option<Version>) -> Option<UndecidedLearner> {
         let is_further = self.check(change, change_rules(change, cluster, false)) == Err(ClientError::TooManyLearners);
         let other_learners = self.len() - self.voters().count();

@@ -9,7 +9,8 @@ use tokio::runtime::Handle;
 
 use crate::host::BoxFuture;
 
-/// A future that belongs to a task. Whoever would wake that task can poll the future instead, and saves a thread switch.
+/// A future that belongs to a task. A thread that would wake that task can poll the future instead, which saves a
+/// thread switch.
 pub(crate) struct SharedTask {
     /// `None` before its start and after its end.
     future: Mutex<Option<BoxFuture<()>>>,

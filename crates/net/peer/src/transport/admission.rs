@@ -1,4 +1,4 @@
-//! Asks other members what became of the addition of a member. It needs only requests that etcd answers too.
+//! Asks other members whether the addition of a member was accepted. It uses only requests that etcd answers too.
 
 use std::time::Duration;
 

@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub(crate) const PATH_PREFIX: &str = "/quorate/snapshot/";
-/// The most bytes of a piece before compression. One is under way at a time, so it must be large for long links.
+/// The most bytes in a piece before compression. Only one piece is in flight at a time, so it must be large for links
+/// with a high latency.
 pub(crate) const PIECE_BYTES: usize = 4 << 20;
 /// How long a sender repeats a step. The receiver waits twice as long.
 pub(crate) const RESUME_TIME: Duration = Duration::from_secs(30);

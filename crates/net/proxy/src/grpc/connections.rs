@@ -1,10 +1,10 @@
 //! Spreads the calls to one member over connections.
 //!
-//! Each user has connections of its own. A member charges what it holds to connections, and holds one back that has its
-//! share, so users on one connection would wait for each other.
+//! Each user has its own connections. A member charges memory per connection, and throttles a connection that has used
+//! its share. So users on one connection would wait for each other.
 //!
-//! A member may also limit the streams of a connection. So calls that last go to further connections when the first one has a
-//! few, and leave room there for short calls, such as the release of a lock.
+//! A member may also limit the streams of a connection. So once the first connection has a few long-lived calls,
+//! further ones use other connections. That leaves room on the first for short calls, such as the release of a lock.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// While so many are active, further ones use the connections of the callers without a token.
+/// If this many users are active, further users share the connections of the callers without a token.
 const USERS_MAX: usize = 64;
 /// The same for a token that the proxy has not seen issued. It may be invalid, so it must leave room for users.
 const USERS_MAX_FOR_TOKENS: usize = 48;
-/// So many lasting calls share a connection, until their owner has [`FURTHER_CONNECTIONS_MAX`] beyond its first.
+/// This many long-lived calls share a connection, until their owner has [`FURTHER_CONNECTIONS_MAX`] connections beyond
+/// its first.
 const CALLS_PER_CONNECTION: usize = 8;
 const FURTHER_CONNECTIONS_MAX: usize = 32;
 /// Connections without calls are closed after this time.
@@ -91,7 +92,7 @@ impl<C> Connections<C> {
 
     pub fn close_idle(&mut self) {
         self.0.retain(|owner, own| {
-            // The first goes last, because a further one may have no room for short calls.
+            // The first connection is closed last, because the others may have no room for short calls.
             own.extract_if(1.., |used| used.is_idle()).for_each(drop);
             *owner == Owner::Anonymous || !own.iter().all(Used::is_idle)
         });

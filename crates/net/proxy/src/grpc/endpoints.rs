@@ -17,8 +17,9 @@ use super::upstream::Upstream;
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// With authentication, only users may list the members, and the proxy has no user. So it asks on behalf of a caller that has
-/// been active since the last time. A token is used once, so that the proxy doesn't keep it alive after its client has gone.
+/// A caller whose credentials the proxy can use to list the members. With authentication, only users may do that, and
+/// the proxy has no user of its own. So it asks on behalf of a caller that has been active since the last time. Each
+/// token is used only once, so that the proxy doesn't keep it alive after its client has gone.
 #[derive(Default)]
 pub struct RecentCaller(Mutex<Option<Caller>>);
 

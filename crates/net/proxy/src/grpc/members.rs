@@ -155,7 +155,7 @@ impl Members {
     async fn addresses_of(&self, endpoint: &str) -> Vec<Option<SocketAddr>> {
         let addresses: Vec<SocketAddr> = match self.config.addresses_of(endpoint).await {
             Ok(addresses) => addresses,
-            // The members may well outlast a failure of DNS.
+            // The members may keep working during a DNS failure.
             Err(_) => self.all().iter().filter(|it| it.endpoint() == endpoint).filter_map(|it| it.address).collect(),
         };
         if addresses.len() > 1 { addresses.into_iter().map(Some).collect() } else { vec![None] }

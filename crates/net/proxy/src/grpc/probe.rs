@@ -20,7 +20,7 @@ use super::route::HAS_LEADER;
 pub const INTERVAL: Duration = Duration::from_millis(500);
 const DOUBTFUL_AFTER: Duration = Duration::from_secs(1);
 const SILENT_AFTER: Duration = Duration::from_secs(4);
-/// The time between looks at whether an attempt to connect has failed.
+/// How often to check whether an attempt to connect has failed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Ends when the member is no longer among the endpoints, and no call uses it.

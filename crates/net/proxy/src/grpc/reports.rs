@@ -11,7 +11,7 @@ use tonic::Status;
 use super::call::Call;
 use super::upstream::Upstream;
 
-/// The status of the archive's writer or, if there is none, the most telling one of another member.
+/// The status of the archive's writer or, if there is none, the most informative status of another member.
 pub async fn archive_status(upstream: &Upstream, call: &Call) -> Result<Bytes, Status> {
     let all: Vec<ArchiveStatusResponse> = ask_all(upstream, call).await?;
     let best = all.iter().max_by_key(|one| (one.writing, one.enabled, !one.error.is_empty(), one.revision));

@@ -1,7 +1,7 @@
 //! The attempts of one call, each at the [best member](super::members) that has not refused it.
 //!
-//! The health of a member is a moment old. So the proxy requires a leader on behalf of its caller, and passes a refused call
-//! on to the next member. Only if all refuse is the call made as the caller has made it.
+//! The known health of a member is slightly out of date. So the proxy adds the requirement of a leader to the call, and
+//! passes a refused call on to the next member. Only if all members refuse does it send the call unchanged.
 
 use std::sync::Arc;
 use std::time::Duration;

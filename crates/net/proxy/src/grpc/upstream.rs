@@ -296,7 +296,7 @@ impl Upstream {
         A: Message + Default + Send + Sync + 'static,
     {
         let mut route = Route::new(&self.members, self.owner_of(caller), Span::Lasting);
-        // A watch outlives its token only where it is, so a slow answer is not worth a move.
+        // A watch whose token has expired survives only on its current member, so a slow answer is not worth moving it.
         let may_lose_watches = caller.token().is_some() && path == Method::Watch.path();
         let tolerated = if may_lose_watches { Health::Doubtful } else { Health::Serving };
         loop {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::connections::Owner;
 
-/// At least so many of the tokens that were used last are known.
+/// At least this many of the most recently used tokens are remembered.
 const TOKENS_MIN: usize = 16 << 10;
 
 /// Tokens are kept as hashes. A name gives no rights: the member checks the token of each call.

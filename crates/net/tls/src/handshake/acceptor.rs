@@ -139,7 +139,8 @@ impl Acceptor {
         })
     }
 
-    /// What the next client would be shown. That is not what the files have if they can't be used. May block.
+    /// The certificates that the next client would be shown. They differ from the files if those can't be used. May
+    /// block.
     pub fn certificates_in_use(&self) -> Vec<Certificate> {
         self.shared.reloader.reload_if_changed();
         self.shared.identity.get().cert.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
@@ -150,8 +151,8 @@ impl Acceptor {
         self.shared.verifier.is_some()
     }
 
-    /// An authority of this listener's clients whose certificates `other` verifies and accepts too, whatever their
-    /// names. May block.
+    /// A CA of this listener's clients whose certificates `other` also verifies and accepts, whatever their names. May
+    /// block.
     pub fn authority_accepted_by(&self, other: &Acceptor) -> Option<Certificate> {
         let own_rules = &self.shared.verifier.as_ref()?.rules;
         let other_rules = &other.shared.verifier.as_ref()?.rules;
@@ -168,8 +169,8 @@ impl Acceptor {
         Acceptor { http1_only: true, ..self }
     }
 
-    /// Limits the concurrent handshakes, for a listener whose incomplete connections nothing else limits. It must have only a
-    /// few legitimate callers, since a crowd would displace itself.
+    /// Limits the concurrent handshakes, for a listener whose incomplete connections nothing else limits. It must have
+    /// only a few legitimate callers, because many concurrent callers would displace each other.
     pub fn with_handshakes_max(mut self, handshakes_max: usize) -> Acceptor {
         if let Some(shared) = Arc::get_mut(&mut self.shared) {
             shared.handshakes = Some(HandshakeLimiter::new(handshakes_max));
@@ -239,7 +240,7 @@ impl Acceptor {
             self.shared.handshake(Metered::new(io, meter), self.http1_only, server_name).await
         };
         tokio::select! {
-            // In a crowd, the client's last message may have waited for this thread until the timeout.
+            // Under load, the client's last message may have waited for this thread until the timeout.
             biased;
             outcome = handshake => outcome,
             () = tokio::time::sleep(HANDSHAKE_TIMEOUT) => Err(RejectedConnection::new("tls: handshake timeout")),

@@ -50,7 +50,7 @@ impl Roots {
         self.all.iter().map(|root| root.subject.as_slice())
     }
 
-    /// One of these whose certificates `others` trust too, because they contain it or its issuer.
+    /// One of these CAs whose certificates `others` also trust, because `others` contain it or its issuer.
     pub(crate) fn first_trusted_by(&self, others: &Roots, now: UnixTime) -> Option<&Certificate> {
         self.all.iter().find(|root| {
             // An authority that was renewed with the same key has another certificate.

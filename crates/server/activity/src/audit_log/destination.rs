@@ -1,4 +1,5 @@
-//! Where the lines go. Nothing here has a buffer: what `write` has taken is in the kernel.
+//! The destinations of the audit log. Nothing is buffered here: once `write` has accepted bytes, they are in the
+//! kernel.
 
 use audit::{Chain, LINE_BYTES_MAX, Resumed, SHORT_LINE_BYTES, SYSLOG_TAG, rotation};
 use config::{AuditConfig, AuditOutput, Rotation};
@@ -104,7 +105,7 @@ fn open_file(path: &Path, rotation: Rotation) -> io::Result<(Destination, Resume
         // The file was rotated after the last line.
         resumed.chain = end_of_rotated(path)?;
     }
-    // Only now, since it begins to compress and delete old files.
+    // Open the file only now, because opening it starts compressing and deleting old files.
     Ok((Destination::File { file: RotatingFile::open(path, rotation)?, _lock: lock }, resumed))
 }
 

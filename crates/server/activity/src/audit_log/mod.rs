@@ -25,9 +25,9 @@ use tokio::time::timeout;
 
 /// Lines that don't fit into this are lost.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
-/// Further space for the lines of changes that were under way when `StopWrites` began to refuse them.
+/// Extra space for the lines of changes that were already in progress when `StopWrites` began to refuse changes.
 const RESERVE_BYTES: usize = 8 << 20;
-/// The limit of a line once a quarter of the queue is used, so that a few large requests can't displace all others.
+/// The maximum line length once a quarter of the queue is used, so that a few large requests can't displace all others.
 const CROWDED_LINE_BYTES: usize = 64 << 10;
 /// A destination that has not taken a line after this time counts as failing.
 const STALLED_AFTER: Duration = Duration::from_secs(2);
@@ -244,14 +244,14 @@ pub struct Receipt {
     shared: Arc<Shared>,
     /// `None` if the line is lost.
     written: Option<oneshot::Receiver<()>>,
-    /// The call must not be acknowledged without the line.
+    /// Whether the call must not be acknowledged unless its line is written.
     is_required: bool,
-    /// Waiting would only pass the destination's trouble on to the caller.
+    /// Whether the log is behind, so that waiting for the line would only delay the caller.
     is_behind: bool,
 }
 
 impl Receipt {
-    /// Resolves when the response may leave. Errs if an error must leave in its place.
+    /// Resolves when the response may be sent. Fails if an error must be sent instead.
     pub async fn wait(self) -> Result<(), Unwritable> {
         let Receipt { shared, written, is_required, is_behind } = self;
         let Some(written) = written else { return if is_required { Err(Unwritable::Applied) } else { Ok(()) } };

@@ -1,5 +1,5 @@
-//! The thread that adds the hashes to queued lines and writes them. A batch that fails is continued at the byte where it
-//! failed, for as long as it takes, so the chain has no gap and no torn line after a full disk.
+//! The thread that adds the hashes to queued lines and writes them. If a write fails, it keeps retrying from the byte
+//! where it failed. So after a full disk, the chain has no gap and no torn line.
 
 use super::destination::Destination;
 use super::{Line, Shared};

@@ -280,7 +280,7 @@ fn member_settings(flags: &Values) -> Option<Settings> {
     (settings != Settings::default()).then_some(settings)
 }
 
-/// Members that authenticate clients by the common name of their certificate would take every client for the proxy.
+/// Members that authenticate clients by the common name of their certificate would mistake every client for the proxy.
 fn check_common_name(cert: &Path) -> Result<(), Exit> {
     if cert.as_os_str().is_empty() {
         return Ok(());

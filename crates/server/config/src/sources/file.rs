@@ -1,6 +1,6 @@
 //! Reads settings from a configuration file in YAML or JSON. Like etcd, it converts YAML to JSON and JSON to typed
-//! values, with the types and error texts of etcd's decoder. It also takes what has only one meaning, such as a
-//! duration with its unit, or a whole number where etcd wants it in quotes.
+//! values, with the types and error texts of etcd's decoder. It also accepts unambiguous input that etcd refuses, such
+//! as a duration with its unit, or a whole number where etcd wants it in quotes.
 
 use super::yaml::{self, Number, Tree};
 use crate::flags;

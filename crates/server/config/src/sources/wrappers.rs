@@ -1,5 +1,5 @@
-//! Variables that public images and charts set for their own scripts, and that have the names of Quorate's flags. etcd
-//! ignores them, so they must not stop a member that was configured for etcd.
+//! Variables that public images and charts set for their own scripts, and whose names collide with Quorate's flags.
+//! etcd ignores them, so they must not stop a member that was configured for etcd.
 
 use crate::flags;
 use crate::flags::settings::Settings;

@@ -88,7 +88,8 @@ impl StreamTap {
     }
 }
 
-/// An audited call without a line. If it is dropped, the caller has given up, and the line says so.
+/// An audited call whose line has not been logged yet. If this is dropped, the caller has given up, and the line says
+/// so.
 pub struct Unlogged {
     observed: Option<Arc<Observed>>,
     rpc: &'static Rpc,
@@ -111,7 +112,7 @@ impl Unlogged {
         Box::pin(async move {
             let Ok(response) = response.await;
             if let Some(status) = Status::from_header_map(response.headers()) {
-                // A refusal changes nothing, so it needs no line to leave.
+                // A refusal changes nothing, so it can be sent even if its line is not written.
                 let _written = self.log(&Ending::of_status(&status)).await;
                 return Ok(response);
             }

@@ -62,7 +62,8 @@ impl<B> CountedRequest<B> {
         self.incoming.get_or_insert_with(|| Box::new(IncomingRequest::new(&self.peer.account)))
     }
 
-    /// Charges an incomplete message with the tap's copy, and so many bytes of messages that were just decompressed.
+    /// Charges the memory of an incomplete message, of the tap's copy, and of `unpacked_bytes` of messages that were
+    /// just decompressed.
     fn charge(&mut self, unpacked_bytes: usize) -> Result<(), Exhausted> {
         let partial = self.counter.partial_len();
         let bytes = partial.unwrap_or(0) + unpacked_bytes + self.tap.as_ref().map_or(0, |tap| tap.held_bytes());

@@ -101,7 +101,8 @@ impl Call {
         }
     }
 
-    /// Notes who calls, and begins to observe the call if `top` or the audit log need it. They may need a stream later.
+    /// Records the caller, and begins to observe the call if `top` or the audit log need it. Streams are always
+    /// observed, because they may be needed later.
     pub fn observe(&mut self, request: &http::Request<RequestBody>) {
         let Some(recorder) = &self.context.recorder else { return };
         let credentials = Credentials::presented(request.headers(), request.extensions());

@@ -93,7 +93,8 @@ impl Termination {
         Termination(conditions)
     }
 
-    /// For a watch that requires a leader. Its client wants to move on if events no longer reach this member.
+    /// For a watch that requires a leader: also ends the stream if events no longer reach this member, so that the
+    /// client can switch to another.
     pub fn or_when_left_behind(self, handle: &Arc<MemberHandle>, metadata: &MetadataMap) -> Termination {
         if wants_leader(metadata) {
             let status = handle.shared.published.status.clone();

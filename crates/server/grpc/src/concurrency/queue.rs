@@ -24,8 +24,8 @@ use telemetry::metrics::Op;
 /// The TTL of a lease that the server grants itself, in seconds.
 const OWN_LEASE_SECS: i64 = 60;
 
-/// What a waiting call holds beyond other calls: its state, its watcher, and the pages that these keep from going back
-/// to the system. It also has several keys that begin with the name.
+/// The memory that a waiting call holds in addition to other calls: its state, its watcher, and the pages that these
+/// keep from being returned to the system. It also holds several keys that begin with the name.
 const WAITING_BYTES: usize = 16 << 10;
 const WAITING_KEYS: usize = 5;
 
@@ -43,8 +43,8 @@ pub struct QueuePosition {
 }
 
 impl QueuePosition {
-    /// Call this after [`wait_for_turn`], even if that has not waited: a member that catches up may apply the creation of the
-    /// key, its deletion and that of all older keys at once.
+    /// Whether the key still exists. Call this after [`wait_for_turn`], even if that did not wait: a member that is
+    /// catching up may apply the key's creation, its deletion and the deletion of all older keys in one batch.
     pub fn is_there(&self, handle: &MemberHandle) -> bool {
         handle.view().kv().key_meta(&self.key).is_some_and(|now| now.create_revision == self.revision)
     }
@@ -126,8 +126,8 @@ pub async fn enqueue(
     Ok((QueuePosition { key, lease, revision, existing, header: response.header }, guard))
 }
 
-/// Call this before a key is granted. If the call has only found it, an earlier call that has failed may be about to delete
-/// it, and this write voids that. Returns whether the key is still there.
+/// Call this before the lock or the leadership is granted. If the call found an existing key, an earlier failed call
+/// may be about to delete it. Rewriting the key prevents that. Returns whether the key still exists.
 pub async fn claim(origin: Origin<'_>, position: &QueuePosition) -> Result<bool, Failure> {
     let is_safe = position.existing.as_ref().is_none_or(|found| found.mod_revision != found.create_revision);
     if is_safe || origin.handle.shared.granted_locks.contains(position.revision) {
@@ -161,7 +161,7 @@ pub async fn wait_for_turn(
         crate::watch_symptoms::note_wait_for(handle, &older.key);
         wait_until_gone(handle, &older).await;
     }
-    // Over HTTP/1, a call runs on for a moment after its caller has gone.
+    // Over HTTP/1, a call keeps running for a moment after its caller has gone.
     if has_waited && has_caller_gone() {
         return Err(ClientError::Timeout.into());
     }
@@ -257,7 +257,8 @@ pub async fn write(origin: Origin<'_>, request: TxnRequest) -> Result<TxnRespons
     propose(origin.handle, origin.credentials, request).await
 }
 
-/// Deletes a key if it still has this create revision. No limit holds that back, since others wait for it.
+/// Deletes a key if it still has this create revision. No limit delays that, because other callers wait for the
+/// deletion.
 pub async fn delete_created(
     handle: &MemberHandle,
     credentials: &Credentials,

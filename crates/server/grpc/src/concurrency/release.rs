@@ -31,7 +31,7 @@ enum Acquired {
     Creating(Bytes, BoxFuture<'static, Result<TxnResponse, Failure>>),
     /// A key and its create revision.
     Created(Bytes, i64),
-    /// The same for a key that was there already, and for which this call has waited.
+    /// The same for a key that already existed, and for which this call has waited.
     Found(Bytes, i64),
 }
 
@@ -95,7 +95,7 @@ impl Acquired {
             Acquired::Found(key, revision) => (key, revision, false),
         };
         let delete = vec![Request::RequestDeleteRange(DeleteRangeRequest { key: key.clone(), ..Default::default() })];
-        // Only members of this release write a key that they have found before they grant it.
+        // Only members of this release rewrite an existing key before they grant the lock.
         let request = if is_creator && handle.shared.published.status.get().are_peers_current {
             queue::if_then_else(equals(key, TargetUnion::ModRevision(revision)), delete, vec![])
         } else {
@@ -107,7 +107,7 @@ impl Acquired {
             let unless_first = Request::RequestTxn(queue::if_then_else(is_first, vec![], delete));
             queue::if_then_else(created_at(&key, revision), vec![unless_first], vec![])
         };
-        // No limit holds it back, since others wait for it.
+        // No limit delays the deletion, because other callers wait for it.
         queue::propose(handle, credentials, request).await.map(drop)
     }
 }

@@ -20,8 +20,8 @@ pub struct RangeInProgress<'a> {
     pub waits: Waits,
 }
 
-/// The time for which a read has waited for memory or for its client. That does not make it a slow read: the log line
-/// about those sends operators to look at the disk and the leader.
+/// The time that a read has spent waiting for memory or for its client. This time does not count towards a slow read,
+/// because the log line about slow reads points operators to the disk and the leader.
 #[derive(Default)]
 pub struct Waits {
     ended: Duration,

@@ -28,8 +28,8 @@ impl Origin<'_> {
         }
     }
 
-    /// Returns the view from which a range or a read-only transaction is answered. It waits for the read index first,
-    /// and then while the client leaves so much unread that not even a small response may be produced.
+    /// Returns the view from which a range or a read-only transaction is answered. It first waits for the read index.
+    /// It then waits as long as the client has so much unread data that not even a small response may be produced.
     pub async fn open_read(self, is_serializable: bool, waits: &mut Waits) -> Result<StateView, Failure> {
         if !is_serializable {
             self.read_index().await?;
@@ -50,7 +50,7 @@ pub fn keys_returned(keys: &Image, query: &RangeQuery) -> usize {
     if query.count_only { 0 } else { keys.count(&query.key, &query.range_end).min(limit) as usize }
 }
 
-/// Whether a job that visits so many keys belongs to the scanners.
+/// Whether a job that visits this many keys must run on the scanner threads.
 pub fn is_long_scan(keys: &Image, visited: usize, reads_values: bool) -> bool {
     visited > SHORT_SCAN_KEYS_MAX
         || reads_values && average_record_bytes(keys).saturating_mul(visited) > SHORT_SCAN_BYTES_MAX

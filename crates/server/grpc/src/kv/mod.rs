@@ -59,8 +59,9 @@ impl KvService {
         Ok(AdmittedWrite { limits, origin, _share: share })
     }
 
-    /// Whether a write that needs damaged data must fail before it is proposed. It would stall the applier, and no repair
-    /// may come: the member is alone, or has known damage that is still there.
+    /// Whether a write's inputs must be read before it is proposed, so that it fails early if they are damaged. Such a
+    /// write would stall the applier, and a repair may never come if the member is alone or has known damage that
+    /// persists.
     fn must_read_inputs(&self) -> bool {
         let view = self.handle.view();
         view.members().voters().count() == 1 || view.kv().damage().is_some()

@@ -1,7 +1,7 @@
 //! Lets an operator change the cluster's settings, such as the pause of the autopilot, while the database is full.
 //!
-//! Each member refuses a put during the alarm NOSPACE, and members of etcd know no exception. So the alarm is disarmed for
-//! this one entry, with ordinary entries that all members apply alike.
+//! Every member refuses puts during the alarm NOSPACE, and members that run etcd make no exceptions. So the alarm is
+//! disarmed around this one entry, using ordinary entries that all members apply in the same way.
 
 use access::Credentials;
 use bytes::Bytes;
@@ -15,8 +15,8 @@ use state::command::Caller;
 use telemetry::logging;
 use telemetry::metrics::Op;
 
-/// The caller must have been admitted to change the settings. A member above its quota applies the transaction, and
-/// answers `NoSpace` all the same.
+/// The caller must already be permitted to change the settings. A member above its quota applies the transaction, but
+/// still answers `NoSpace`.
 pub(super) async fn propose(
     handle: &MemberHandle,
     credentials: &Credentials,

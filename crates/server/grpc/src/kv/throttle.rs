@@ -22,12 +22,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
-/// To delete, read or compare this many keys takes the applier about as long as a small put takes the member.
+/// Deleting, reading or comparing this many keys takes the applier about as long as the member needs for a small put.
 const KEYS_PER_UNIT: u64 = 16;
 /// What a response needs for a key besides the key and its value, at most.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
-/// Who makes a request, on which connection, to which member.
+/// The caller of a request, its connection, and the member that serves it.
 #[derive(Clone, Copy)]
 pub struct Origin<'a> {
     pub handle: &'a MemberHandle,
@@ -42,9 +42,9 @@ pub struct Admitted(Option<Box<Passed>>);
 struct Passed {
     charges: Vec<Charge>,
     _own_place: Option<Permit>,
-    /// Under the limits of prefixes, where other callers may wait for them.
+    /// Permits under the limits of prefixes. Other callers may be waiting for them.
     shared_places: Vec<Permit>,
-    /// To the task that holds these instead, while the response is sent.
+    /// Reports progress to the task that holds these permits while the response is sent.
     progress: Option<watch::Sender<()>>,
 }
 
@@ -70,8 +70,8 @@ impl Admitted {
         }
     }
 
-    /// Call this for each piece of a response. If the next one is not due within [`STALL_TIME`], the request gives up
-    /// its places under the limits of prefixes, so that nobody waits for a stalled client.
+    /// Call this for each piece of a response. If the next piece is not due within [`STALL_TIME`], the request releases
+    /// its permits under the limits of prefixes, so that no other caller waits for a stalled client.
     pub fn note_progress(&mut self) {
         let Some(passed) = &mut self.0 else { return };
         if let Some(progress) = &passed.progress {
@@ -111,7 +111,7 @@ impl<'a> Origin<'a> {
         ClientError::RequestTooManyRequests.into()
     }
 
-    /// Like [`Origin::refuse`], for a caller that has reached its limit of these things.
+    /// Like [`Origin::refuse`], for a caller that has reached its limit for a resource. `things` names the resource.
     pub fn refuse_more(self, things: &str, max: usize) -> Failure {
         self.note(Cause::Limit);
         self.handle.shared.metrics.overload_refused.inc();
@@ -119,13 +119,13 @@ impl<'a> Origin<'a> {
         Failure::Refused(Code::ResourceExhausted, text)
     }
 
-    /// Errs if the caller has as many older connections as its limit allows.
+    /// Fails if the caller's older connections already use up its limit.
     pub fn admit_connection(self) -> Result<(), Failure> {
         let exceeded = self.handle.shared.sharing.rules.exceeded_connections(&self.peer.account);
         exceeded.map_or(Ok(()), |max| Err(self.refuse_more("connections", max)))
     }
 
-    /// Counts one more watcher, which holds so many bytes, or refuses it.
+    /// Counts one more watcher, which holds `bytes` of memory, or refuses it.
     pub fn admit_watcher(self, watchers: &mut Watchers, bytes: usize) -> Result<(), Failure> {
         self.admit_connection()?;
         let max = self.handle.shared.sharing.rules.count_max(watchers.caller(), |limit| limit.watchers);
@@ -159,8 +159,8 @@ impl<'a> Origin<'a> {
     async fn pass_current_limits(self, request: Option<KvRequest<'_>>, stated: Cost) -> Result<Admitted, Failure> {
         let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
         self.admit_connection()?;
-        // A request that is going to be denied has no effect. It must neither use up the limits of other people's keys,
-        // nor learn from its own limit how many they are.
+        // A request that will be denied has no effect. It must neither use up the limits on other users' keys, nor
+        // learn from its own limit how many such keys exist.
         let permitted = match request {
             Some(request) => self.credentials.key_request(self.handle, request).await.ok().map(|()| request),
             None => None,
@@ -211,7 +211,7 @@ impl<'a> Origin<'a> {
         Charge { limiter, cost, is_shared: true, read_bytes_left: read_bytes_max.into() }
     }
 
-    /// Rates come first, so that a request that waits for one takes no place among the concurrent ones.
+    /// Rate limits come first, so that a request that waits for one does not hold a concurrency permit.
     async fn pass(self, caller: &CallerId, charges: Vec<Charge>) -> Result<Admitted, Failure> {
         let shared = &self.handle.shared;
         let mut wait = None;

@@ -82,9 +82,10 @@ pub struct Batches {
     parts: VecDeque<Part>,
     /// What was read.
     batch: Bytes,
-    /// All of the present batch. To free a large one takes a while, so a reader thread should have the last reference.
+    /// The whole current batch. Freeing a large batch takes a while, so a reader thread should hold the last reference.
     whole_batch: Bytes,
-    /// For the largest small batch. Batches share it, so that it lasts until they are sent. `None` until it is reserved.
+    /// The memory for the largest small batch. The batches share it, so that it stays reserved until they are sent.
+    /// `None` until it is reserved.
     memory: Option<Arc<Charge>>,
     /// For the parts that are encoded already.
     encoded: Charge,

@@ -46,7 +46,7 @@ async fn next_piece(source: Source, turns: FairSemaphore) -> Result<(Bytes, Opti
     let (shared, caller) = (batches.shared.clone(), batches.caller.clone());
     if batches.must_read() {
         if let Some(bytes) = batches.missing_memory() {
-            // Its views move on while it waits.
+            // While it waits, its views are moved to newer ones.
             let account = batches.account().clone();
             source.put_back(batches);
             let memory = shared.sharing.overload.reserve(&account, bytes).await;
@@ -67,8 +67,8 @@ async fn next_piece(source: Source, turns: FairSemaphore) -> Result<(Bytes, Opti
     Ok((piece, source))
 }
 
-/// Lets the thread look for new requests and serve them before each piece, however many responses have one ready.
-/// A task holds the turn, since a body that its connection does not poll must not hold up the others.
+/// Before each piece, lets the thread check for new requests and serve them, however many responses have a piece ready.
+/// A separate task holds the turn, because a body that its connection does not poll must not block the others.
 async fn take_turn(turns: FairSemaphore, caller: CallerId) {
     let turn = tokio::spawn(async move {
         let _turn = turns.acquire(&caller, 1).await;

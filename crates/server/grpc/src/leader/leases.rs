@@ -28,7 +28,7 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
         // These futures are large. Boxed, they are not copied with each renewal at the leader.
         let forwarded = Box::pin(forward_renewal(handle, id, deadline));
         let cut_off = Box::pin(leader::cut_off(handle, began, term));
-        // The error is not "no leader", at which the Go client gives up leases that require one.
+        // Don't return "no leader": on that error, the Go client abandons leases that require a leader.
         tokio::select! {
             biased;
             forwarded = forwarded => if let Some(ttl) = forwarded? { return Ok(ttl) },

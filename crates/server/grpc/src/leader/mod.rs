@@ -113,9 +113,11 @@ pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> 
     probe(handle, id).await.inspect(|()| unreachable.store(0, Relaxed))
 }
 
-/// Resolves if a call that began at this time has waited for longer than an election or a handover takes, and no leader
-/// answers other calls or a probe. Its client then still has time for another member. A leader that is only slow gets more time.
-/// So does an election that is repeated: with pre-vote, the term only rises above `term` at a member that reaches a majority.
+/// Resolves if the call seems to be cut off from the leader, so that its client still has time to try another member.
+///
+/// That is the case if it has waited longer than an election or a handover takes, and no leader answers other calls or
+/// a probe. A leader that is merely slow gets more time. So does a repeated election: with pre-vote, the term only
+/// rises above `term` at a member that reaches a majority.
 pub async fn cut_off(handle: &MemberHandle, began: Instant, term: u64) {
     let election_timeout = handle.shared.settings.limits.election_timeout.max(Duration::from_secs(1));
     let answers = || handle.shared.forwarding.answers.load(Relaxed);

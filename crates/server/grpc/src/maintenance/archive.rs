@@ -38,8 +38,9 @@ impl ArchiveService {
         Ok(Response::new(ArchiveStatusResponse { header, ..response }))
     }
 
-    /// The lag counts only the entries that have arrived. A member that is cut off gets none, and may be the only one with an
-    /// archive. The leader of a restored cluster may still answer it, with an index of another log.
+    /// Whether this member has fallen behind the cluster. The archive's lag counts only the entries that have arrived,
+    /// but a member that is cut off gets none, and may be the only one with an archive. The leader of a restored
+    /// cluster may still answer it, with an index from another log.
     async fn is_left_behind(&self) -> bool {
         self.handle.shared.gauges.is_membership_in_doubt()
             || !matches!(tokio::time::timeout(CATCH_UP_TIMEOUT, self.handle.catch_up()).await, Ok(Ok(())))

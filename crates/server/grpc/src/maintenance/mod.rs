@@ -87,7 +87,7 @@ impl MaintenanceService {
         let is_list = AlarmAction::try_from(request.action) == Ok(AlarmAction::Get);
         let privilege = if is_list { Method::Alarm.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;
-        // etcd applies nothing while its commit hangs. Quorate goes on for a while, but is no healthier.
+        // etcd applies nothing while its commit hangs. Quorate keeps applying for a while, but is just as unhealthy.
         if is_list && self.handle.shared.gauges.commit_age() >= diagnosis::timeline::COMMIT_HANG_MIN {
             return Err(Failure::from(proto::errors::ClientError::Timeout).into());
         }

@@ -26,7 +26,7 @@ use tonic::{Code, Request, Response, Status};
 
 /// A change is tried again if a check, or another caller, has changed the instance in between.
 const ATTEMPTS_MAX: usize = 20;
-/// A list goes without the last results of a member that takes longer.
+/// If a member takes longer than this, the list is returned without its last results.
 const RESULTS_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Outcome = Result<Response<ServiceResponse>, Status>;
@@ -66,7 +66,8 @@ impl RegistryService {
         Ok(self.response(instance.await?.to_message()))
     }
 
-    /// Refuses what would never pass. The members that run the check apply the rule again, to each address they call.
+    /// Refuses a check that could never pass. The members that run the check apply the same rule again to each address
+    /// that they call.
     fn permit_check(&self, instance: &Instance) -> Result<(), Failure> {
         let refused = |why: String| Failure::Refused(Code::FailedPrecondition, format!("etcdserver: {why}"));
         match (instance.check.as_ref().map(|check| &check.probe), &self.handle.shared.settings.service_checks) {
@@ -153,7 +154,8 @@ impl RegistryService {
         Ok(Response::new(response))
     }
 
-    /// One voter with checks is enough, since it takes those of all others. During an alarm, it can't store a result.
+    /// Whether any member keeps the results current. One voter with checks is enough, because it takes over the checks
+    /// of all others. During an alarm, it can't store results.
     async fn are_results_refreshed(&self) -> bool {
         if !self.handle.view().alarms().all().is_empty() {
             return false;

@@ -11,7 +11,7 @@ use state::StateView;
 use state::auth::Access;
 use state::command::Caller;
 
-/// Of the keys and values of a page, which ends with the one that exceeds it.
+/// The size of the keys and values in a page. A page ends with the instance that exceeds it.
 const PAGE_BYTES: usize = 128 << 10;
 
 #[derive(Clone, Debug)]

@@ -1,5 +1,5 @@
-//! The Search service. A call searches one page, in short steps on the threads for large ranges. So callers take
-//! turns, and the work ends with the step in which its caller goes.
+//! The Search service. A call searches one page, in short steps on the threads for large ranges. So callers take turns,
+//! and if a caller goes away, its work ends after the current step.
 
 mod page;
 mod pattern;

@@ -88,8 +88,8 @@ fn syntax_reason(error: &regex_syntax::Error) -> String {
     }
 }
 
-/// Rewrites a pattern so that `\w` and `\b` know only ASCII words, as in Go. The automaton can't find the boundaries of
-/// other words, and their letters would make `\w{32}` too large.
+/// Rewrites a pattern so that `\w` and `\b` know only ASCII words, as in Go. The automaton can't find Unicode word
+/// boundaries, and Unicode letters would make `\w{32}` too large.
 struct AsciiWords<'a> {
     pattern: &'a str,
     /// The pattern up to `copied`, rewritten.

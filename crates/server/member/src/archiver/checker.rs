@@ -14,7 +14,8 @@ use telemetry::logging::lines::archive as lines;
 
 /// The database that a check rebuilds, in the data directory.
 const FILE: &str = wal::layout::ARCHIVE_CHECK.text;
-/// A pause as long as itself follows each step of a check, so that a check takes about half of one processor.
+/// Each step of a check is followed by a pause of the same length, up to this limit, so that a check uses about half of
+/// one CPU.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 enum Outcome {

@@ -1,4 +1,5 @@
-//! The thread that notices a lost key. A member goes on archiving with the key in its memory, but a restore would fail.
+//! The thread that detects a lost encryption key. A member keeps archiving with the key in its memory, but a restore
+//! would fail.
 
 use std::io;
 use std::sync::Arc;

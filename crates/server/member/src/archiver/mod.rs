@@ -1,5 +1,5 @@
 //! The thread that keeps the continuous archive (`docs/backup.md`). It reads the log's files and never holds up the
-//! applier, which only notes when it applied what.
+//! applier, which only records when it applied each entry.
 
 mod checker;
 mod key_watch;
@@ -35,7 +35,7 @@ use telemetry::logging::lines::archive as lines;
 const OBJECT_BYTES: usize = 4 << 20;
 /// How long a start waits for the store to confirm the key.
 const KEY_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a proof that somebody has asked for, the next one waits for so many times its duration.
+/// After a check of the chain that a caller has requested, the next one waits for this many times its duration.
 const PROOF_PAUSE_FACTOR: u32 = 10;
 /// How long a stop waits for the last piece.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// Fails if the settings are wrong or the archive needs another key. A store that is away does not keep a member
+    /// Fails if the settings are wrong or the archive needs another key. An unreachable store does not keep a member
     /// from starting.
     pub fn open(config: &ArchiveConfig) -> Result<Destination, DestinationError> {
         let key =

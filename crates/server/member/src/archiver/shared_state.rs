@@ -10,7 +10,7 @@ use proto::quoratepb::ArchiveStatusResponse;
 use super::Destination;
 use runtime::clock::Clock;
 
-/// A step of the writer that takes longer is stuck, as on a share that hangs.
+/// A step of the writer that takes longer is stuck, for example on a network share that hangs.
 const STEP_TIME_MAX: Duration = Duration::from_secs(25);
 /// How long a report waits for a new proof, and how often it looks for it.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(2);

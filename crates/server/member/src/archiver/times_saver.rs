@@ -1,4 +1,5 @@
-//! The thread that saves the times of unarchived entries. The writer can't, since it blocks while the store is away.
+//! The thread that saves the times of unarchived entries. The writer can't do that, because it blocks while the store
+//! is unreachable.
 
 use std::io;
 use std::sync::Arc;

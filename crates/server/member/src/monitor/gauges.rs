@@ -62,7 +62,7 @@ impl Gauges {
         self.data_unfit.load(Ordering::Relaxed)
     }
 
-    /// Sets whether no comparison with other members, past or about to happen, casts doubt on the data.
+    /// Sets whether the data is trusted: no past or imminent comparison with other members casts doubt on it.
     pub fn set_data_trusted(&self, is_trusted: bool) {
         self.data_trusted.store(is_trusted, Ordering::Relaxed);
     }
@@ -98,7 +98,8 @@ impl Gauges {
         self.membership_in_doubt.load(Ordering::Relaxed)
     }
 
-    /// Whether a majority with a verified member has other data, so that this member must not answer for the cluster.
+    /// Sets whether a majority that includes a verified member has different data, so that this member must not answer
+    /// for the cluster.
     pub fn set_data_overruled(&self, is_overruled: bool) {
         self.data_overruled.store(is_overruled, Ordering::Relaxed);
     }

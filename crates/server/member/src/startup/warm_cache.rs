@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use telemetry::logging;
 
-/// Only so much is on its way at a time, so that a sync of the log never waits long behind it.
+/// Only this much is in flight at a time, so that a sync of the log never waits long behind it.
 const STEP_BYTES: u64 = 1 << 20;
 
 /// Begins in the background, unless the database would take more than half of the memory.

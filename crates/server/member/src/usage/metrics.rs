@@ -1,5 +1,5 @@
-//! The metrics of the largest prefixes and the fullest quotas. They are computed when the page is requested, but not on
-//! its thread, and the more seldom the longer that takes: everybody may request the page.
+//! The metrics of the largest prefixes and the fullest quotas. They are computed when the page is requested, but on
+//! another thread. The longer that takes, the less often it is done, because anyone may request the page.
 
 use super::report::{self, ReportRequest};
 use crate::context::MemberContext;

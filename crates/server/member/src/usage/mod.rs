@@ -1,4 +1,4 @@
-//! Who uses the space: reports and metrics by prefix, and quotas on prefixes.
+//! Accounts for the use of space: reports and metrics by prefix, and quotas on prefixes.
 //!
 //! Keys, bytes and writes come from the key index of a published view, so nothing here runs in the applier, and a write
 //! does no work here unless there are quotas.

@@ -43,7 +43,7 @@ struct Feed {
     installed: Arc<Notify>,
 }
 
-/// While it has something, no batch is added to the feed, so it follows all that are in there.
+/// While this is not empty, no batch is added to the feed. So its content follows all batches in the feed.
 #[derive(Default)]
 struct Overflow {
     missed: Mutex<Option<Missed>>,

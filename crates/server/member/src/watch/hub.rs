@@ -24,7 +24,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 const IDLE: Duration = Duration::from_secs(3600);
 /// The reader threads may all be busy with long jobs, which must not hold up events.
 const COLD_WAIT_MAX: Duration = Duration::from_millis(50);
-/// How many watchers another thread looks at before it lets the hub's own thread continue.
+/// How many watchers another thread visits before it releases the lock for the hub's own thread.
 const WATCHERS_PER_LOCK: usize = 1024;
 
 /// The hub and its streams. The lock is never held across an `await`.
@@ -56,7 +56,7 @@ impl QueueMemory for QueueCharge {
 /// The hubs of all threads.
 pub struct Hubs {
     all: Mutex<Vec<Weak<Mutex<Inner>>>>,
-    /// A quarter of the processors never reads history, and so stays free for other calls.
+    /// A quarter of the CPUs never reads history, and so stays free for other calls.
     history_turns: Semaphore,
 }
 
@@ -290,7 +290,7 @@ impl WatchHub {
     }
 }
 
-/// After other errors, the disk may be gone altogether.
+/// Ends the process unless the error is damage. After other errors, the disk may be gone altogether.
 fn exit_unless_damage(failure: &mvcc::Error) {
     if !failure.is_damage() {
         runtime::fatal_on_disk("failed to read events for watchers", failure);

@@ -21,8 +21,8 @@ use httpserver::ConnectionState;
 use member::caller_gone::CallerGone;
 use web::gateway;
 
-/// Time that a call that waits for other clients has after its own client's end of input. A client that waits for a
-/// lock and leaves must not get the lock.
+/// How long a call that waits for other clients may continue after its own client has closed its sending side. A client
+/// that waits for a lock and then leaves must not get the lock.
 const WAITING_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Shared by a connection and its service.

@@ -125,7 +125,7 @@ pub struct Dispatcher {
     threads: Vec<mpsc::UnboundedSender<Assigned>>,
     turn: Arc<AtomicUsize>,
     clients: Pool,
-    /// Apart, so that clients and metric scrapers can't displace each other.
+    /// A separate pool, so that clients and metric scrapers can't displace each other.
     metrics: Pool,
     counters: Arc<Metrics>,
 }
@@ -163,7 +163,8 @@ impl Dispatcher {
         }
     }
 
-    /// Waits for a connection that is not a client's. Clients give way if descriptors are scarce.
+    /// Waits for a connection that is not a client's. If file descriptors are scarce, client connections are closed for
+    /// it.
     pub async fn next_other(&self, listener: &Listening) -> Accepted {
         let socket = listener.next().await;
         self.clients.limiter.admit_other().await;

@@ -1,4 +1,4 @@
-//! Takes memory and connections back from clients, and says who has lost them.
+//! Reclaims memory and connections from clients, and reports which clients were affected.
 
 use admission::rules::SharedRules;
 use admission::shortages::{Cause, Shortages};
@@ -49,7 +49,7 @@ pub async fn enforce(limiter: Arc<ConnectionLimiter>, rules: Arc<SharedRules>) {
             continue;
         }
         for peer in limiter.peers() {
-            // A new connection has had no time to say whose it is.
+            // A new connection has not had time to identify its caller.
             let is_silent = peer.is_evictable() && peer.last_read().elapsed() >= ENFORCE_INTERVAL;
             if is_silent && rules.exceeded_connections(&peer.account).is_some() {
                 peer.request_eviction();

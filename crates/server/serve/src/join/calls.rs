@@ -1,4 +1,4 @@
-//! Notes who calls the peer URLs of a member that does not run yet.
+//! Records which members call the peer URLs of a member that does not run yet.
 
 use super::waiting::text_response;
 use crate::clients::http1::{self, Http1Service};

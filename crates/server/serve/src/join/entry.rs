@@ -1,4 +1,4 @@
-//! Takes the steps of a member without a log, until it has founded a cluster or was added to one.
+//! Runs the steps of a member without a log, until it has founded a cluster or was added to one.
 
 use super::calls::PeerCalls;
 use super::survey::{Found, is_denial};

@@ -1,5 +1,5 @@
-//! What `--join` does while the member serves: a learner asks for its vote, and a member that hears from no leader asks
-//! whether it was removed. One whose address seems wrong says so.
+//! What `--join` does while the member serves. A learner asks to be promoted. A member that hears from no leader asks
+//! whether it was removed. A member whose address seems wrong reports that.
 
 use super::{Join, WaitLog, pause_after};
 use autopilot::Vacancy;
@@ -16,7 +16,7 @@ use std::time::Instant;
 use telemetry::logging;
 use tokio::sync::watch;
 
-/// The question of a removal costs a login, so only every so many turns have it.
+/// Asking about a removal costs a login, so it is done only once in this many turns.
 const TURNS_PER_QUESTION: usize = 10;
 
 /// Why a learner has not got its vote yet.
@@ -47,7 +47,7 @@ impl Join {
                 tokio::time::sleep(pause_after(failures)).await;
                 let leader = handle.shared.published.status.get().leader;
                 let is_due = turn.is_multiple_of(TURNS_PER_QUESTION);
-                // A learner never campaigns, so it keeps the name of a leader that has long forgotten it.
+                // A learner never campaigns, so it keeps naming a leader that has long forgotten it.
                 let is_voter =
                     handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
                 let is_current = leader != 0 && (is_voter || self.has_caught_up(&handle).await);
@@ -141,7 +141,8 @@ impl Join {
         if !self.joiner.wants_vote(id, &known) {
             return Ok(());
         }
-        // The leader first: a follower can't pass on that a certificate has named root.
+        // Ask the leader first, because a follower can't forward the fact that a certificate has identified the caller
+        // as root.
         let of_leader =
             known.members.iter().filter(|member| member.id == leader).flat_map(|member| &member.client_urls);
         let of_leader: Vec<Url> = of_leader.filter_map(|url| Url::parse(url).ok()).collect();

@@ -1,7 +1,8 @@
 //! Keeps `--force-new-cluster` from stopping a cluster that works.
 //!
-//! A forced member tells each member that calls it that it was removed, and so stops it. That fences off the remains of a
-//! lost cluster. But the flag may only have been left in a unit file, or been given to the wrong member.
+//! A member with this flag tells each member that calls it that it was removed, which stops that member. This fences
+//! off what is left of a lost cluster. But the flag may just have been forgotten in a unit file, or given to the wrong
+//! member.
 
 use super::calls::PeerCalls;
 use crate::{OpenListener, ServeError};
@@ -21,7 +22,8 @@ pub(crate) fn needs_check(config: &Config) -> bool {
         && !is_replaced()
 }
 
-/// Errs if a member calls this one that can make a linearizable read without it. The listeners are closed afterwards.
+/// Fails if this member is called by one that can make a linearizable read without it. The listeners are closed
+/// afterwards.
 pub(crate) fn refuse_if_majority_runs(
     config: &Config,
     peer_listeners: Vec<OpenListener>,

@@ -1,9 +1,12 @@
-//! `--join`: the requests and files behind the steps of `datadir::joining`.
+//! Implements `--join`: the requests and files behind the steps of `datadir::joining`.
 //!
-//! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses,
-//! `waiting` answers such questions, and `calls` notes who calls the peer URLs meanwhile. `other_clusters` keeps asking
-//! whose addresses they are. `removal` has a removal confirmed, `rejoining` gives up a damaged log, and `forcing` guards `--force-new-cluster`. `record` has
-//! the files, and `setup` the jobs for the cluster's settings. `password` checks that `--enable-auth` can work.
+//! - `entry` runs before a member without a log starts, and `follow_up` runs while it serves.
+//! - `survey` asks what runs at the addresses, `waiting` answers such questions, and `calls` records which members call
+//!   the peer URLs in the meantime.
+//! - `other_clusters` keeps checking which cluster the addresses belong to.
+//! - `removal` confirms a removal, `rejoining` discards a damaged log, and `forcing` guards `--force-new-cluster`.
+//! - `record` has the files, and `setup` has the jobs for the cluster's settings.
+//! - `password` checks that `--enable-auth` can work.
 
 pub(crate) mod calls;
 mod entry;
@@ -56,8 +59,8 @@ impl Join {
         Ok(Some(Join { config: config.clone(), joiner, tls }))
     }
 
-    /// A cloned machine would take over the ID of its original, and vote a second time. A new name or a new address alone
-    /// is no sign of that, unless the original still answers at the old address.
+    /// Refuses to start a clone of a member. A cloned machine would use the original's ID, and vote a second time. A
+    /// new name or address alone does not prove a clone, unless the original still answers at the old address.
     pub fn refuse_copy(&self, booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
         let stored = booted.reader.view().stored_member(booted.member_id).map_err(BootError::State)?;
         let Some(own) = stored.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
@@ -89,7 +92,7 @@ impl Join {
     }
 }
 
-/// The time before the next attempt, after so many changes in a row have failed.
+/// The time before the next attempt, after `failures` consecutive changes have failed.
 fn pause_after(failures: u32) -> Duration {
     PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(PAUSE_MAX)
 }

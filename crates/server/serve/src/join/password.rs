@@ -1,4 +1,5 @@
-//! Refuses `--enable-auth` with a password that root can't get. The member would run, and its cluster would stay open.
+//! Refuses `--enable-auth` with a password that can't be set for root. The member would run, but its cluster would stay
+//! unprotected.
 //!
 //! If authentication is on already, the password is never set. It may then be one that an older etcd has accepted.
 

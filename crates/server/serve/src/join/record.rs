@@ -61,7 +61,8 @@ pub(super) fn check_wal_dir(config: &Config) -> Result<(), ServeError> {
     written.map_err(failed("--wal-dir must be a writable directory; cannot write in", dir))
 }
 
-/// Must precede the first message of a member. If its log were lost later, the record would let it use its ID again.
+/// Call this before the member sends its first message. Otherwise, if its log were lost later, the record would let it
+/// reuse its ID.
 pub(crate) fn remove(config: &Config) -> Result<(), ServeError> {
     let path = path_of(config);
     match fs::remove_file(&path) {
@@ -85,7 +86,7 @@ fn unix_secs() -> u64 {
     runtime::clock::unix_secs().unsigned_abs()
 }
 
-/// How long ago each of the folders with the data of a removed member was made, by its name.
+/// The ages of the directories that hold the data of removed members, according to their names.
 pub(super) fn set_aside_ages(config: &Config) -> Vec<Duration> {
     member_dir(config).kept_ages(&RealDisk, Reason::Removed, unix_secs())
 }
@@ -118,7 +119,7 @@ pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
         return Ok(());
     };
     let folder = config.data_dir.join(name);
-    // Unless the move was under way, the log in place may be a restored one. The member then decides anew.
+    // Unless the move was already in progress, the current log may be a restored one. The member then decides again.
     let has_begun = wal::exists(&RealDisk, MemberDir::new(&folder, None).wal()).unwrap_or(false);
     let is_done = MemberDir::new(&folder, None).snap().exists() && has_log(config);
     if has_log(config) && (!has_begun || is_done) {

@@ -1,4 +1,4 @@
-//! Has a removal confirmed before the member gives up its data (`datadir::joining::removal`).
+//! Confirms a removal with the cluster before the member discards its data (`datadir::joining::removal`).
 
 use super::{Join, PAUSE, record};
 use crate::{Ended, JoinError, ServeError};

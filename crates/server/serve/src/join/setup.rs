@@ -1,4 +1,5 @@
-//! The jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
+//! The jobs that store the values of flags in the replicated state. Each job can be repeated, and interrupted at any
+//! point.
 
 use super::WaitLog;
 use autopilot_driver::AutopilotDriver;
@@ -13,7 +14,8 @@ use telemetry::metrics::Op;
 use tonic::Request;
 
 const ROOT: &str = "root";
-/// After so many turns, a follower does a job. Its leader then lacks the flag, or runs etcd or an earlier release.
+/// After this many turns, a follower does the job. Its leader then evidently lacks the flag, or runs etcd or an earlier
+/// release.
 const FOLLOWER_WAIT_TURNS: u32 = 4;
 
 /// Stores `--cluster-size` and the token unless the cluster has them, and undoes what a copy or a deletion has done to the
@@ -60,8 +62,8 @@ fn log_write(op: &RequestOp) {
 
 /// `--enable-auth`. Never ends.
 ///
-/// A follower stands in for a leader without the flag. Otherwise a rolling restart that adds the flag would wait for ever
-/// for its first member, which is not ready before authentication is on.
+/// A follower does this in place of a leader without the flag. Otherwise a rolling restart that adds the flag would
+/// wait forever for its first member, which is not ready until authentication is on.
 pub async fn enable_auth(handle: MemberHandle, password_file: PathBuf) {
     let mut log = WaitLog::default();
     let mut due_turns = 0;

@@ -1,4 +1,5 @@
-//! What a member answers before it runs. Its client and metrics URLs say why it is not ready, and have its offer to join.
+//! The responses of a member that does not run yet. Its client and metrics URLs say why it is not ready, and serve its
+//! offer to join.
 
 use crate::clients::http1::{self, Http1Service};
 use crate::{ConfigError, OpenListener, ServeError};

@@ -44,7 +44,7 @@ pub struct Host {
     pub version: Version,
     pub arrivals: SnapshotReceiver,
     pub removal_reported: AtomicBool,
-    /// With `--force-new-cluster`, the members of the old cluster. They have no say in the new one.
+    /// With `--force-new-cluster`, the members of the old cluster. They have no influence on the new one.
     pub former_members: Option<Vec<u64>>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,

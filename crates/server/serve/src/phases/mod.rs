@@ -1,6 +1,7 @@
-//! The life of a member's process, in phases: `prepare` checks the configuration and opens the data directory, `threads`
-//! starts and stops the member's threads, and `run` serves in between. After a `repair`, and to join again after a removal,
-//! the process goes through them once more. It keeps its settings and certificates, which may no longer be readable.
+//! The phases of a member's process: `prepare` checks the configuration and opens the data directory, `threads` starts
+//! and stops the member's threads, and `run` serves in between. After a `repair`, or to rejoin after a removal, the
+//! process goes through the phases again. It keeps its settings and certificates, because their files may no longer be
+//! readable.
 
 mod listeners;
 mod prepare;

@@ -1,4 +1,4 @@
-//! All that precedes the member's threads. Whatever can be wrong with the configuration shows before the data is touched.
+//! Everything that precedes the member's threads. Errors in the configuration are detected before the data is touched.
 
 use super::ServeError;
 use super::listeners::Listeners;

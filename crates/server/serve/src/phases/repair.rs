@@ -21,8 +21,8 @@ pub(super) fn is_damage(config: &Config, error: &BootError) -> bool {
         && (error.is_database_damage() || (can_rejoin && (error.is_log_damage() || is_log_deleted)))
 }
 
-/// Makes the directory fit for another start. Changes nothing that the member needs if it fails, and a signal may end it at
-/// any point.
+/// Repairs the directory for another start. If it fails, nothing that the member needs has changed, and a signal may
+/// interrupt it at any point.
 pub(super) fn before_start(config: &Config, prepared: &Prepared, damage: BootError) -> Result<(), ServeError> {
     logging::error("the data directory is damaged", &[("error", damage.to_string().into())]);
     let dialing = prepared.dialing.clone();

@@ -1,8 +1,9 @@
 //! The thread that writes to one log output. An output that blocks, such as a pipe that nobody reads, must not block
 //! the member.
 //!
-//! Whoever logs a line waits a moment for it, so that it is normally written before what it reports has an effect. If
-//! that takes too long, nobody waits until the output has caught up. Lines beyond a bound are dropped and counted.
+//! A thread that logs a line waits briefly for it, so that the line is normally written before the reported event has
+//! an effect. If that takes too long, no thread waits until the output has caught up. Lines beyond a limit are dropped
+//! and counted.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,7 +17,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 /// How long a thread waits for its line.
 const WAIT_MAX: Duration = Duration::from_millis(20);
-/// How long nobody waits after a line has taken longer. So an output that is always slow costs little.
+/// After a line was delayed, no thread waits for this long. So an output that is always slow costs little.
 const NO_WAIT_AFTER_DELAY: Duration = Duration::from_secs(1);
 
 static DROPPED: AtomicU64 = AtomicU64::new(0);

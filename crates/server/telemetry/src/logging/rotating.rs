@@ -35,7 +35,7 @@ struct Current {
     file: File,
     len: u64,
     inode: u64,
-    /// Why no file has the name any more. What is written to the old one would be lost.
+    /// Why the file no longer exists under its name. Anything written to the old file would be lost.
     loss: Option<String>,
 }
 

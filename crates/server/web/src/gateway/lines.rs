@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// A line is one chunk if it takes at most this part of the budget.
+/// A line is sent as one chunk if it takes at most the budget divided by this number.
 const CHUNK_PART: usize = 8;
 
 /// An error comes only within a line, and must break off the response.

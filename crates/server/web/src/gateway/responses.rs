@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use tonic::{Code, Status};
 
-/// So much of a large message is converted at a time.
+/// The number of bytes of a large message that are converted at a time.
 const PIECE_BYTES: usize = 24 << 10;
 
 /// The response messages of one call.

@@ -1,4 +1,4 @@
-//! Who has sent a call over HTTP, and the audit line of such a call if it reaches no service of this member.
+//! The sender of a call over HTTP, and the audit line of such a call if it reaches no service of this member.
 
 use crate::peer_of;
 use access::Credentials;

@@ -82,7 +82,7 @@ pub(super) fn admit_key(parts: &request::Parts, request: &V2Request) -> Result<(
     observed.admit(description).map_err(error_of)
 }
 
-/// A call without a line. If it is dropped, the caller has given up, and the line says so.
+/// A call whose line has not been logged yet. If this is dropped, the caller has given up, and the line says so.
 struct Unlogged<'a>(Option<&'a Observed>);
 
 impl Drop for Unlogged<'_> {

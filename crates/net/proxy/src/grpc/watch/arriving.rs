@@ -34,7 +34,7 @@ impl Arriving {
         }
     }
 
-    /// All was passed on but the beginning of a revision, which has so many bytes.
+    /// Records that everything was passed on except the first `len` bytes of a revision.
     pub fn keep(&self, len: usize) {
         let (bytes, memory) = &mut *self.held.lock();
         *bytes = len;

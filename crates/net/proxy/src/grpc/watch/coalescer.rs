@@ -55,7 +55,7 @@ struct MemberStream {
     is_progress_queued: bool,
     /// The number of progress requests.
     progress_asked: u64,
-    /// At least so many of them have been answered or dropped.
+    /// At least this many progress requests have been answered or dropped.
     progress_settled: u64,
 }
 

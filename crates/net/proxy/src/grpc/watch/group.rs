@@ -114,7 +114,8 @@ impl WatchGroup {
         }
     }
 
-    /// The member has at least `known_revision`. A group that may not be behind the member tries its current revision first.
+    /// Builds the request for the member, which has at least `known_revision`. If the group may be up to date, it tries
+    /// the member's current revision first.
     pub fn create_request(&mut self, watch_id: GroupId, known_revision: i64) -> WatchCreateRequest {
         let behind = self.position.filter(|position| *position < known_revision);
         self.stage = Stage::Requested { is_from_now: behind.is_none() };

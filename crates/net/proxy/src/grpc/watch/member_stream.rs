@@ -29,7 +29,7 @@ const STREAM_BYTES: usize = 8 << 10;
 enum StreamEnd {
     /// No watcher is left.
     Unwanted,
-    /// It must be opened again when its only client can have so many bytes.
+    /// The stream must be reopened once its only client can get this many bytes.
     LacksMemory(usize),
     Failed(StreamError),
 }

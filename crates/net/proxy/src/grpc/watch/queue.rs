@@ -17,9 +17,9 @@ use tonic::Status;
 
 use super::pieces::Pieces;
 
-/// With so many bytes a queue is full, however much memory is free.
+/// A queue is full at this size, however much memory is free.
 const BYTES_MAX: usize = 16 << 20;
-/// The charge follows in such steps, so that small events rarely touch the ledger.
+/// The charge changes in steps of this size, so that small events rarely touch the ledger.
 const STEP_BYTES: usize = 4 << 10;
 
 pub type WatchResult = Result<WatchResponse, Status>;
@@ -61,8 +61,8 @@ struct QueuedEvents {
     index: usize,
 }
 
-/// The keys and values of a member's response, which the queues of a group share. The first queue that still holds
-/// them pays for all, so they are charged once, and in the end to whoever is slowest.
+/// The keys and values of a member's response, which the queues of a group share. The first queue that still holds them
+/// is charged for all. So they are charged only once, and in the end to the slowest client.
 pub struct SharedEvents {
     size: Size,
     holders: Mutex<Holders>,
@@ -71,11 +71,11 @@ pub struct SharedEvents {
 #[derive(Default)]
 struct Holders {
     queues: Vec<Option<Arc<QueueMemory>>>,
-    /// The index of the first one that is left, or their number.
+    /// The index of the first queue that still holds the events, or the number of queues if none does.
     payer: usize,
 }
 
-/// A queue for so many responses.
+/// Creates a queue for `capacity` responses.
 pub fn channel(capacity: usize, account: &Account) -> (ResponseSender, impl Stream<Item = Queued> + use<>) {
     let (sender, receiver) = mpsc::channel(capacity);
     let totals = Mutex::new((Size::default(), account.buffer()));

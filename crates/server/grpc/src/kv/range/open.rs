@@ -53,7 +53,7 @@ pub struct Opened {
     pub began: Instant,
 }
 
-/// The outcome of an attempt to open a range with the memory at hand.
+/// The outcome of an attempt to open a range with the memory that is reserved so far.
 enum Attempt {
     Opened(Keys, Found),
     Needs(Size),
@@ -103,8 +103,8 @@ fn is_long_scan(keys: &Image, query: &RangeQuery) -> bool {
     query.visits_all_keys() && budget::is_long_scan(keys, count(), query.sort_target == SortTarget::Value)
 }
 
-/// A sort by value reads nearly every value only once if it can hold many more than it returns. This reserves that memory if there
-/// is plenty. Without it, the sort reads the values again.
+/// A sort by value reads nearly every value only once if it can hold many more values than it returns. This reserves
+/// that memory if plenty is free. Without it, the sort reads the values again.
 fn reserve_for_sort(keys: &Image, query: &mut RangeQuery, account: &Account) -> Charge {
     let mut memory = account.response();
     if query.sort_target == SortTarget::Value {
@@ -116,7 +116,8 @@ fn reserve_for_sort(keys: &Image, query: &mut RangeQuery, account: &Account) -> 
     memory
 }
 
-/// Generous, because too much is returned after the range is open, while too little may mean to open it again.
+/// The estimate is generous: excess memory is released once the range is open, but too little may force it to be opened
+/// again.
 fn estimate(keys: &Image, query: &RangeQuery) -> Size {
     let count = budget::keys_returned(keys, query);
     Size { keys: count, bytes: budget::average_record_bytes(keys).saturating_mul(2 * count) }

@@ -68,7 +68,8 @@ struct Ledger {
     puts: BTreeMap<(Bytes, u64), Space>,
     /// The sum of `puts`: an upper bound for what they add to any prefix.
     reserved: Space,
-    /// What transactions delete or shrink that fit only for this reason. No other write may count on that space.
+    /// The keys that transactions delete or shrink, if they fit into the quota only because of that. No other write may
+    /// count on this space.
     freed: BTreeMap<u64, Vec<KeySpan>>,
     /// Reservations with an unknown outcome and their ends, the earliest first.
     abandoned: VecDeque<(Instant, Held)>,
@@ -192,7 +193,7 @@ impl QuotaCheck<'_> {
         }
     }
 
-    /// What does not grow always fits, even if the prefix is above its quota.
+    /// A write that adds nothing always fits, even if the prefix is above its quota.
     fn fits(&self, used: Space, added: Space) -> Result<(), QuotaExceeded> {
         let check = |resource, used: i64, added: i64, limit| match limit {
             Some(limit) if added > 0 && (used + added) as u64 > limit => {

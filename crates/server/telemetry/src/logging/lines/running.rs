@@ -10,7 +10,7 @@ use super::path;
 use crate::logging::{Field, Value, debug, enabled, info, warn};
 use config::LogLevel;
 
-/// Who made a call.
+/// The caller of a call.
 pub struct Caller {
     /// The user, else the name in the certificate, else the IP address.
     pub name: String,
