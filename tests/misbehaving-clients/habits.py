@@ -14,7 +14,7 @@ SLOW_READ_BYTES = 4096
 # An unfinished request announces the first size, and ends after the second.
 ANNOUNCED_BYTES, SENT_BYTES = 1_400_000, 256 << 10
 FRAME_BYTES = 16 << 10
-# Beyond so many connections the client closes its oldest, which the member has dropped long ago.
+# Beyond this many connections the client closes its oldest, which the member has dropped long ago.
 CONNECTIONS_MAX = 4000
 
 

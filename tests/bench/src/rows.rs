@@ -105,7 +105,7 @@ pub fn all(sizes: Sizes) -> Vec<(String, Measurement)> {
     benchmarks.map(|(name, benchmark)| (name, Measurement::Benchmark(benchmark))).chain(own).collect()
 }
 
-/// The rows of three members that are a round trip of so many milliseconds apart.
+/// The rows of three members that are a round trip of this many milliseconds apart.
 fn distant(millis: u64) -> Vec<(String, Benchmark)> {
     let setup = Setup { round_trip: Some(Duration::from_millis(millis)), ..Setup::plain(3) };
     let mut rows = Vec::new();

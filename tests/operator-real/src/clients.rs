@@ -15,7 +15,7 @@ use crate::gateway::{Gateway, encode, number};
 const KEYS: &str = "load/";
 const WRITE_INTERVAL: Duration = Duration::from_millis(350);
 const WRITES_PER_RENEWAL: u64 = 5;
-/// One write in so many needs more than a packet.
+/// One write in this many needs more than a packet.
 const WRITES_PER_LARGE_ONE: u64 = 10;
 const LARGE_VALUE_BYTES: usize = 2000;
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -66,7 +66,7 @@ async fn no_request_fails_when_the_leader_changes() {
     under_load(&mut cluster, &others, async |cluster| drop(cluster.remove(leader, id).await.expect("removed"))).await;
 }
 
-/// Waits until so many writes of this member's clients are on their way.
+/// Waits until this many writes of this member's clients are on their way.
 async fn has_proposals(cluster: &Cluster, index: usize, count: usize) {
     let line = format!("\netcd_server_proposals_pending {count}\n");
     until(&line, async || http(cluster.ports[index], "GET", "/metrics").1.contains(&line).then_some(())).await;

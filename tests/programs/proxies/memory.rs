@@ -45,7 +45,7 @@ fn stall(proxy: &Proxy, path: &str, request: &impl prost::Message) -> TcpStream 
     connection
 }
 
-/// Waits until the proxy has received so many requests of this method.
+/// Waits until the proxy has received this many requests of this method.
 async fn received(proxy: &Proxy, method: &str, count: usize) {
     let name = format!("grpc_server_msg_received_total{{grpc_method=\"{method}\"");
     until("the requests", async || {

@@ -54,11 +54,11 @@ const OF_DAMAGE: [EventKind; 8] = [
     EventKind::RepairedOffline,
 ];
 const REPAIRS: [EventKind; 3] = [EventKind::Repaired, EventKind::RepairReplayed, EventKind::RepairedOffline];
-/// So many runs with damage must have all [`REPAIRS`], and all kinds of [`OF_DAMAGE`].
+/// This many runs with damage must have all [`REPAIRS`], and all kinds of [`OF_DAMAGE`].
 const FEW_DAMAGED_RUNS: u64 = 10;
 const MANY_DAMAGED_RUNS: u64 = 200;
 
-/// Runs in which the data of members differs must have these, each within so many runs.
+/// Runs in which the data of members differs must have these, each within this many runs.
 const OF_DIFFERENCES: [(EventKind, u64); 9] = [
     (EventKind::DataAltered, FEW_RUNS),
     (EventKind::VerdictResumed, 10),
@@ -71,7 +71,7 @@ const OF_DIFFERENCES: [(EventKind, u64); 9] = [
     (EventKind::LastCopyUnguarded, u64::MAX),
 ];
 
-/// So many runs must have all other kinds.
+/// This many runs must have all other kinds.
 const MANY_RUNS: u64 = 500;
 
 /// The events of a series of runs.
@@ -105,7 +105,7 @@ impl Coverage {
         OF_DIFFERENCES.into_iter().filter(is_missing).map(|(kind, _)| format!("{kind:?}")).collect()
     }
 
-    /// The events that so many runs should have had, but had not.
+    /// The events that this many runs should have had, but had not.
     pub fn missing(&self) -> Vec<String> {
         let is_due = |is_usual: bool, is_common: bool| {
             self.runs >= MANY_RUNS || (is_common && self.runs >= SOME_RUNS) || (is_usual && self.runs >= FEW_RUNS)

@@ -1,10 +1,11 @@
-//! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
-//! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
-//! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a store that also
-//! loses objects. `--damage` damages files, and `--differ` makes the data of members differ. `--progress` has one fault in each seed,
-//! which the clients of the other members must not notice. `--slow-disks` demands progress with few elections at any speed of the disks.
-//! With `--operator`, machines with `--join` go through the operator test; `--actions` replaces the list
-//! that the seed would give. Seeds also fail if they lack events that so many of them should have ([`Coverage`]).
+//! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary.
+//! `--soak [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its
+//! progress. With `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a
+//! store that also loses objects. `--damage` damages files, and `--differ` makes the data of members differ.
+//! `--progress` has one fault in each seed, which the clients of the other members must not notice. `--slow-disks`
+//! demands progress with few elections at any speed of the disks. With `--operator`, machines with `--join` go through
+//! the operator test; `--actions` replaces the list that the seed would give. Seeds also fail if they lack events that
+//! this number of seeds should have ([`Coverage`]).
 
 mod operator_test;
 

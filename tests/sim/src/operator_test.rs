@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use operator::{Action, Counts, expected_events, format_actions, generate, shrink};
 use sim::{MACHINE_EVENTS, abilities, run_actions};
 
-/// So many seeds have every kind of event.
+/// This many seeds have every kind of event.
 const COVERING_SEEDS: usize = 300;
 /// Shortening takes as long as this many runs, so only the first failures get it.
 const SHRINK_TRIES_MAX: usize = 200;

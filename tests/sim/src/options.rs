@@ -118,7 +118,7 @@ pub struct Options {
     pub damaged_hosts: usize,
     /// Whether the new database of each repair loses its newest meta page just before it is installed.
     pub loses_staged_commits: bool,
-    /// Faults alter the data of members while fewer than so many have wrong data.
+    /// Faults alter the data of members while fewer than this many have wrong data.
     pub differing_hosts: usize,
     pub injected_bug: Option<InjectedBug>,
 }

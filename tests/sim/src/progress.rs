@@ -39,7 +39,7 @@ impl Event {
         Event::BrokenLink,
     ];
 
-    /// Each request must succeed within so many election timeouts.
+    /// Each request must succeed within this many election timeouts.
     fn timeouts_max(self) -> u32 {
         match self {
             Event::Handover | Event::Removal => 1,

@@ -263,7 +263,7 @@ impl Simulation {
         assert!(is_expected || has_fault, "the repair of {} has failed: {error}", host.name);
     }
 
-    /// Sometimes cuts the power within so many operations of the disk.
+    /// Sometimes cuts the power within this many operations of the disk.
     fn plan_cut(&mut self, member: usize, permille: u64, operations: u64) {
         if !self.faults_over && !self.hosts[member].damage.is_in_staged_database && self.rng.permille(permille) {
             self.hosts[member].disk.cut_after(self.rng.below(operations));

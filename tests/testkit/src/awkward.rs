@@ -9,7 +9,7 @@ const PIECES: &str = "a¦b¦Z¦key¦value¦header¦0¦7¦010¦1e3¦no¦null¦tru
     ¦:¦: ¦#¦ #¦-¦- ¦---¦...¦?¦? ¦|¦>¦<<¦&a¦*a¦!¦!!binary ¦{¦}¦[¦]¦,¦\"¦'¦\\¦\\n¦`¦@¦=¦$base64¦$base64:¦é¦日本¦😀¦\0¦\x1a¦\x1b¦\x7f\
     ¦\u{85}¦\u{a0}¦\u{2028}¦\u{202e}¦\u{feff}¦\u{ffff}";
 
-/// So many pairs, the same for the same seed. One key may be empty.
+/// This many pairs, the same for the same seed. One key may be empty.
 pub fn awkward_pairs(seed: u64, count: usize) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let (mut rng, mut pairs) = (Rng(seed), BTreeMap::<Vec<u8>, Vec<u8>>::new());
     let pieces: Vec<&str> = PIECES.split('¦').collect();

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 const COUNTER_BITS: u32 = 6;
 
-/// Threads count apart, so that they rarely share a cache line. A block may be freed by another thread, so a counter may
-/// wrap around, and only the sum has a meaning.
+/// Threads use separate counters, so that they rarely share a cache line. A block may be freed by another thread, so a
+/// counter may wrap around, and only the sum is meaningful.
 #[repr(align(128))]
 struct Counter(AtomicUsize);
 

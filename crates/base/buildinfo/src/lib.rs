@@ -1,4 +1,4 @@
-//! Which Quorate a program is: its own version and its commit.
+//! Identifies the build of a program: Quorate's own version and the commit.
 //!
 //! The version of the Cargo packages is another one: that of the etcd release that the programs stand in for.
 //!

@@ -1,5 +1,5 @@
-//! Refuses a secret that stands where the path of its file belongs, as secret stores often put it. That happens before
-//! anything else, because many messages and log lines quote paths.
+//! Refuses a secret that is given in place of the path of its file, which secret stores often do. This check runs
+//! before anything else, because many messages and log lines quote paths.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! The marks that a merge leaves in a file. An export never has one at the start of a line, unless it is a folder.
+//! Detects the conflict marks that a merge leaves in a file. An export never has one at the start of a line, unless it
+//! is a folder.
 
 use std::cell::RefCell;
 use std::io::{self, Read};

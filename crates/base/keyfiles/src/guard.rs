@@ -1,4 +1,4 @@
-//! Finds the likely slips of an import. `etcdctl` and the console both ask it, and only `etcdctl` can be forced.
+//! Detects likely mistakes in an import. Both `etcdctl` and the console use it, but only `etcdctl` can override it.
 
 use gotext::quote_bytes;
 
@@ -38,7 +38,7 @@ impl<'a> Guard<'a> {
         }
     }
 
-    /// A missing slash, or a variable of the shell that is not set. Both are grave.
+    /// Detects a missing slash, or a shell variable that is not set. Both are fatal.
     pub fn prefix_concern(&self) -> Option<String> {
         let shown = quote_bytes(self.prefix);
         let owners = match self.prefix {

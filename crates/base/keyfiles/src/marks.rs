@@ -1,5 +1,6 @@
-//! The marks at both ends of an export. Half of a file of YAML or JSON Lines is valid, and an import that prunes would
-//! delete the other half. So the first line promises a last one. A file without the promise needs no marks.
+//! The marks at both ends of an export. Half of a YAML or JSON Lines file is still valid, and an import that prunes
+//! would delete the keys of the missing half. So a mark in the first line announces a mark in the last line. A file
+//! without the first mark needs no last one.
 
 use crate::{Error, Result};
 

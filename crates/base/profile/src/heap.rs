@@ -108,8 +108,8 @@ const TRIM_THRESHOLD_BYTES: libc::c_int = 32 << 20;
 #[cfg(target_env = "gnu")]
 const BYTES_PER_ARENA: u64 = 128 << 20;
 
-/// Limits the free memory that glibc keeps in a process that may use so many bytes. Must be called before other threads
-/// start. Does nothing with other C libraries, which keep little.
+/// Limits the free memory that glibc keeps in a process that may use this many bytes. Must be called before other
+/// threads start. Does nothing with other C libraries, which keep little.
 #[cfg_attr(not(target_env = "gnu"), expect(unused_variables, reason = "only glibc has these options"))]
 pub fn limit_retained_memory(process_bytes: Option<u64>) {
     #[cfg(target_env = "gnu")]

@@ -54,7 +54,7 @@ impl Cluster {
         self.reports.get_mut(&id).unwrap()
     }
 
-    /// The steps of so many seconds, each with its second.
+    /// The steps of this many seconds, each with its second.
     fn run(&mut self, secs: u64) -> Vec<(u64, Step)> {
         (0..secs).filter_map(|second| Some((second, self.round()?))).collect()
     }

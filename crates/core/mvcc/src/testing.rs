@@ -96,7 +96,7 @@ pub fn commit(store: &mut Store) {
     store.publish();
 }
 
-/// A store without keys, whose file has a little more than so many free bytes.
+/// A store without keys, whose file has a little more than this many free bytes.
 pub fn with_free_pages(disk: &MemDisk, options: Options, bytes: usize) -> Store {
     let mut store = open(disk, options);
     put_together(&mut store, 0..16, bytes / 16);

@@ -1,4 +1,5 @@
-//! Digests of the replicated state, which members compare at the same index (docs/design.md lists what they leave out).
+//! Digests of the replicated state, which members compare at the same index (the README of the crate `integrity` lists
+//! what they leave out).
 //!
 //! Two busy members are never at the same index, so each keeps some older digests: for every n, that of the last index with
 //! n trailing zero bits. Members that are d entries apart then almost always share one that is a few times d entries old.

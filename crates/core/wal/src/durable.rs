@@ -1,7 +1,7 @@
 //! Makes the log that was read durable before anything depends on it. An earlier process may have crashed between a
-//! write and its sync, or because a sync failed. After a failed sync, the kernel considers the pages clean: they can
-//! be read until they are evicted, but a later sync does not write them. So the records are written again and then
-//! synced (docs/design.md).
+//! write and its sync, or because a sync failed. After a failed sync, the kernel considers the pages clean: they can be
+//! read until they are evicted, but a later sync does not write them. So the records are written again and then synced
+//! (see the README of this crate).
 //!
 //! Only the last segment can contain such records, because a segment is synced before the next one gets its name.
 

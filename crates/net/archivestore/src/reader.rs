@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use std::sync::Barrier;
 
-    /// Answers only while so many reads are under way.
+    /// Answers only while this many reads are under way.
     struct Crowded(Barrier, Mutex<Vec<String>>);
 
     impl Store for Crowded {

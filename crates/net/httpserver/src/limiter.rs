@@ -66,7 +66,7 @@ struct Connections {
     /// The other descriptors of the process, and when they were counted.
     others: Option<(usize, Instant)>,
     logged_at: Option<Instant>,
-    /// The address that had to give way last.
+    /// The address that lost a connection most recently.
     last_evicted_address: Option<CallerId>,
 }
 

@@ -287,7 +287,7 @@ async fn a_client_that_never_reads_heads_is_not_read_until_it_does() {
             let mut fixture = Fixture::start(0, &[]);
             fixture.send((0..REQUESTS).flat_map(|number| get(2 * number + 1, "/")).collect());
             fixture.rest().await;
-            // A head takes ten bytes. The transport holds 64 KiB, and so many are read at a time.
+            // A head takes ten bytes. The transport holds 64 KiB, and this many are read at a time.
             assert!(fixture.begun() < ((1 << 20) + (128 << 10)) / 10, "{} calls", fixture.begun());
             fixture.read();
             fixture.rest().await;

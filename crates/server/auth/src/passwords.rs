@@ -42,7 +42,7 @@ pub struct Passwords {
     verified: Arc<PasswordCache>,
     random: Random,
     cost: u32,
-    /// Stands in for users that do not exist.
+    /// A placeholder for users that do not exist.
     unknown_user: User,
 }
 

@@ -1,4 +1,4 @@
-//! Where the files of `etcdctl --context` are. `etcdutl` gives them their names.
+//! Locates the files of `etcdctl --context`. `etcdutl` registers their names.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
 //! Chooses among the views that several members have of the cluster's readiness.
 //!
-//! A member counts those as failed that it can't ask, although it may be the broken one itself. And etcd and earlier releases
-//! don't learn all that members of this release can tell.
+//! A single view is not enough. A member counts the members that it can't reach as failed, although it may be the
+//! broken one itself. And members that run etcd or earlier releases don't learn everything that members of this release
+//! can report.
 
 use proto::reports::{MemberReadiness, ReadinessResponse};
 
@@ -10,8 +11,8 @@ pub fn is_complete(view: &ReadinessResponse) -> bool {
     is_informed(view) && view.members.iter().all(|row| row.is_ready() || row.reported_all_checks())
 }
 
-/// An informed view calls a member ready only on evidence, so the one with the most ready members is the best. But each member
-/// knows best whether it would start again.
+/// Combines the views. An informed view calls a member ready only on evidence, so the view with the most ready members
+/// is the best. But each member knows best whether it would start again, so that part comes from its own view.
 pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessResponse>) -> Vec<MemberReadiness> {
     let others: Vec<ReadinessResponse> = others.filter(is_informed).collect();
     let worth = |view: &&ReadinessResponse| {
@@ -27,12 +28,12 @@ pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessR
     rows
 }
 
-/// Whether a member of this release has the view, and so has probed the disks.
+/// Whether the view comes from a member of this release, which has probed the disks.
 pub fn is_informed(view: &ReadinessResponse) -> bool {
     own_row(view).is_some()
 }
 
-/// What a member of this release says of itself.
+/// The row in which a member of this release describes itself.
 fn own_row(view: &ReadinessResponse) -> Option<&MemberReadiness> {
     let id = view.header?.member_id;
     view.members.iter().find(|row| id_of(row) == Some(id) && row.reported_all_checks())

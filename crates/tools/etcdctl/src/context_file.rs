@@ -1,6 +1,7 @@
 //! `--context`: endpoints and credentials from a file.
 //!
-//! Its certificate is shown only to servers that its CA has certified: its endpoints, and the members that those list.
+//! A context's certificate is presented only to servers that its CA has certified: its endpoints, and the members that
+//! those endpoints list.
 
 use std::fs;
 use std::path::PathBuf;

@@ -13,7 +13,7 @@ use proto::etcdserverpb::{CompactionRequest, HashKvRequest, PutRequest, PutRespo
 /// With its key, such a value nearly fills a page.
 const PAGE_VALUE_BYTES: usize = 3900;
 const PAGE_BYTES: u64 = 4096;
-/// The compaction drops one revision for so many keys.
+/// The compaction drops one revision for this many keys.
 const KEYS_PER_DROPPED: u64 = 20;
 /// Short work is repeated, since CPU time is counted in steps of 10 ms.
 const REPEATS: u32 = 5;

@@ -106,7 +106,7 @@ async fn update(connection: Connection, dataset: Dataset, number: u64) -> Result
     Client::new(connection, Operation::Txn, dataset)?.send(number).await.map(|()| began.elapsed())
 }
 
-/// Creates a watch of all keys. The returned future resolves after so many events.
+/// Creates a watch of all keys. The returned future resolves after this many events.
 async fn watch(
     connection: &Connection,
     events: usize,

@@ -24,7 +24,7 @@ const START_MAX: Duration = Duration::from_secs(6);
 const SETTLE_MAX: Duration = Duration::from_secs(12);
 /// The first cluster gets more time, because a run without it tests little.
 const FOUNDING_MAX: Duration = Duration::from_secs(40);
-/// Longer than the patience of any check.
+/// Longer than any check waits.
 const DECISION_MAX: Duration = Duration::from_secs(60);
 const OVERLOAD_MAX: Duration = Duration::from_secs(600);
 

@@ -17,7 +17,7 @@ pub struct Contents {
     /// The share while it is unmounted, or else the folder below its mount point.
     elsewhere: BTreeMap<String, Bytes>,
     is_unmounted: bool,
-    /// So many of the next writes succeed, but land in another place.
+    /// This many of the next writes succeed, but land in another place.
     misplaced_writes: u64,
     /// Writes on their way.
     delayed: Vec<(String, Bytes)>,

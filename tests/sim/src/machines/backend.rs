@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A service manager kills a server that takes longer to stop.
 const STOP_MAX: Duration = Duration::from_secs(20);
 const STAGING_START_MAX: Duration = Duration::from_secs(20);
-/// So many of a thousand kills are power failures.
+/// This many of a thousand kills are power failures.
 const POWER_FAILURE_PERMILLE: u64 = 400;
 
 pub struct SimulatedMachines {

@@ -20,9 +20,9 @@ use super::world::{Pid, STAGING};
 use crate::scenario::CallResult;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(400);
-/// The lease holder acts after each so many writes.
+/// The lease holder acts once in this many writes.
 const WRITES_PER_RENEWAL: u64 = 5;
-/// A lease that nobody renews is granted after each so many writes.
+/// A lease that nobody renews is granted once in this many writes.
 const WRITES_PER_SHORT_LEASE: u64 = 13;
 const KEY_PREFIX: &str = "/writer/";
 const KEY_PREFIX_END: &str = "/writer0";

@@ -15,9 +15,9 @@ use super::world::{Pid, Process, World, peer_url};
 
 /// The interval at which members dial their peers.
 pub const DIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// A member goes on for so long after a peer has reported its removal.
+/// A member goes on for this long after a peer has reported its removal.
 const REMOVED_GRACE_PERIOD: Duration = Duration::from_secs(1);
-/// A frozen process finds so many messages in its sockets.
+/// A frozen process finds this many messages in its sockets.
 const POSTPONED_MAX: usize = 200;
 
 #[derive(Default)]

@@ -21,7 +21,7 @@ use crate::schedule::Schedule;
 /// The machine of the staging cluster. The operator's machines begin at 1.
 pub const STAGING: Machine = 0;
 pub const DATA_DIR: &str = "/data";
-/// Messages get lost for so long after each action of the operator. So the losses end with the other faults.
+/// Messages get lost for this long after each action of the operator. So the losses end with the other faults.
 const LOSSY_FOR: Duration = Duration::from_secs(5);
 
 pub struct World {

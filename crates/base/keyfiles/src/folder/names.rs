@@ -1,7 +1,7 @@
 //! The path of a key in a folder, and the key of a path.
 //!
-//! No name that a key gets is empty, begins with a dot or contains a slash, so no key names a file outside the folder,
-//! nor one of git. Other names than plain ones are made with `%`, which a key's own `%` never stays.
+//! A key never gets a name that is empty, begins with a dot or contains a slash. So no key maps to a file outside the
+//! folder, or to one of git's files. Special names are formed with `%`, and a key's own `%` is always escaped.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ pub fn is_ignored(name: &OsStr) -> bool {
         || name.eq_ignore_ascii_case(b"desktop.ini")
 }
 
-/// Whether an ignored file may be meant as a key, as `.env` may.
+/// Whether an ignored file may have been meant as a key, such as `.env`.
 pub fn may_be_meant_as_key(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.')
@@ -58,7 +58,7 @@ pub fn path_of(key: &[u8]) -> PathBuf {
     path
 }
 
-/// A `%` that begins no escape is itself, as in a name that somebody has typed.
+/// A `%` that does not begin an escape stands for itself, as in a name that a person has typed.
 pub fn key_of(path: &Path) -> Vec<u8> {
     let (mut key, mut names) = (Vec::new(), path.iter().map(OsStr::as_encoded_bytes).peekable());
     while let Some(name) = names.next() {

@@ -1,4 +1,5 @@
-//! Writes a folder. The new files are gathered apart, and replace the old ones only when all are there.
+//! Writes a folder. The new files are collected in a staging folder, and replace the old ones only when all are
+//! complete.
 
 use std::collections::HashMap;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
@@ -20,7 +21,8 @@ pub struct FolderWriter {
     /// Whether the old files may be incomplete. The staging folder then stays after a failure, as the sign of that.
     is_damaged: bool,
     files: u64,
-    /// The hash of each path with a capital letter, by its hash in lower case. Such a path comes before its twins.
+    /// For each path with a capital letter, its hash, indexed by the hash of its lower-case form. Such a path sorts
+    /// before the paths that differ from it only in case.
     capitalized: HashMap<u64, u64>,
     case_conflict: Option<PathBuf>,
 }
@@ -84,7 +86,8 @@ impl FolderWriter {
         }
     }
 
-    /// A path that differs from another one only in case. Most disks of Windows and macOS take them for one.
+    /// A path that differs from another one only in case. Most file systems of Windows and macOS treat them as the
+    /// same.
     pub fn case_conflict(&self) -> Option<&Path> {
         self.case_conflict.as_deref()
     }

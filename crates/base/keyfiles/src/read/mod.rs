@@ -26,7 +26,7 @@ use crate::conflicts::Scanned;
 use crate::marks::YAML_FIRST;
 use crate::{Error, Format, Lists, Result, Sink, folder};
 
-/// So much of a file is enough to tell its format.
+/// This many bytes of a file are enough to detect its format.
 const HEAD_BYTES: u64 = 4096;
 const HEAD_TOKENS: usize = 16;
 const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
@@ -39,7 +39,7 @@ pub struct Source {
     content: Content,
 }
 
-/// What a valid source does not have, though one might expect it.
+/// What a valid source lacks, although the user might expect it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Gaps {
     /// The output of `get` has counted more keys than it lists.

@@ -179,7 +179,7 @@ impl Cluster {
         }
     }
 
-    /// Steps one writer for so many seconds, while the others stand still.
+    /// Steps one writer for this many seconds, while the others stand still.
     pub fn run(&mut self, archiver: &mut Archiver, seconds: u64) -> Vec<Notice> {
         let end = self.now.monotonic + Duration::from_secs(seconds);
         for _ in 0..10_000 {

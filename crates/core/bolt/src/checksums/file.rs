@@ -26,7 +26,7 @@ const PAUSE_COMMITS: u32 = 50;
 pub(crate) struct ChecksumFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// `None` if the file has to be written anew.
+    /// `None` if the file has to be rewritten.
     end: Option<FileEnd>,
     pause_commits: u32,
     /// What the owner of the database has stored with the last commit.
@@ -134,7 +134,7 @@ impl ChecksumFile {
         self.end.clone().filter(|_| self.disk.exists(&self.path).unwrap_or(true))
     }
 
-    /// Makes the next commit write the file anew.
+    /// Makes the next commit rewrite the file.
     pub fn discard(&mut self) {
         self.end = None;
         self.pause_commits = 0;

@@ -17,7 +17,7 @@ use crate::common::{Model, assert_sound, open, random_changes, seeds};
 
 const PAGE_BYTES: u64 = PAGE as u64;
 
-/// The pair that fills so many pages exactly.
+/// The pair that fills this many pages exactly.
 fn pair_of_pages(n: u64, pages: usize) -> Pair {
     pair(n, pages * PAGE - HEADER_BYTES - PAIR_BYTES)
 }

@@ -8,7 +8,7 @@ use crate::common::image::*;
 use crate::common::spy::Spy;
 use crate::common::{assert_sound, open};
 
-/// The only pair of a leaf of so many bytes.
+/// The only pair of a leaf of this many bytes.
 fn filling(n: u64, leaf_bytes: usize) -> Pair {
     pair(n, leaf_bytes - HEADER_BYTES - PAIR_BYTES)
 }
@@ -20,7 +20,7 @@ enum Neighbour {
     Shrunk,
 }
 
-/// Whether a leaf that shrinks to so many bytes is merged with its only neighbour. The side must not matter.
+/// Whether a leaf that shrinks to this many bytes is merged with its only neighbour. The side must not matter.
 fn is_merged(shrunk_bytes: usize, neighbour: Neighbour, neighbour_bytes: usize) -> bool {
     let [before, after] = [(10, 20), (20, 10)].map(|(own, other)| {
         let kept = [filling(own, shrunk_bytes), filling(other, neighbour_bytes)];

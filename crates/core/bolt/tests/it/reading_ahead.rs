@@ -15,7 +15,7 @@ fn one_by_one(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, u64)> {
     ids.into_iter().map(|id| (id, 1)).collect()
 }
 
-/// A leaf of so many pages at each id, and all their pairs. Leaf `n` has the key `n`.
+/// A leaf of this many pages at each id, and all their pairs. Leaf `n` has the key `n`.
 fn leaves_at(ids: impl IntoIterator<Item = u64>, pages: usize) -> (Image, Vec<Pair>) {
     let leaves: Vec<_> = (0..).zip(ids).map(|(n, id)| (id, vec![pair(n, (pages - 1) * PAGE + 10)])).collect();
     (Image::of_leaves(leaves.clone()), leaves.into_iter().flat_map(|(_, pairs)| pairs).collect())

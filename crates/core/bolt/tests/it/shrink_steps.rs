@@ -13,7 +13,7 @@ use crate::space::shrink;
 
 const PAGE_BYTES: u64 = PAGE as u64;
 
-/// Leaves at these ids, each with so many pairs of 100 bytes. Nine of them make a leaf as full as repacking does.
+/// Leaves at these ids, each with this many pairs of 100 bytes. Nine of them make a leaf as full as repacking does.
 fn leaves_with(ids: impl IntoIterator<Item = u64>, count: u64) -> Vec<(u64, Vec<Pair>)> {
     (0..).zip(ids).map(|(n, id)| (id, pairs(10 * n..10 * n + count, 80))).collect()
 }
@@ -224,7 +224,7 @@ fn a_reader_of_the_last_step_holds_up_no_other() {
     assert_eq!(steps.find(|progress| *progress != ShrinkProgress::More), Some(ShrinkProgress::Done));
 }
 
-/// So many leaves that are each followed by a free page, from page 4 on, and then a leaf of ten pages.
+/// This many leaves that are each followed by a free page, from page 4 on, and then a leaf of ten pages.
 fn with_gaps(gaps: u64) -> Image {
     let end = 4 + 2 * gaps;
     Image::of_leaves(leaves_with((4..end).step_by(2), 9).into_iter().chain([(end, pairs(900..901, 9500))]))

@@ -26,7 +26,7 @@ fn write(db: &Db, changes: impl IntoIterator<Item = (u64, Option<u64>)>) {
     tx.commit().unwrap();
 }
 
-/// Fills so many pages, and deletes two thirds of the keys in so many commits. Each seed has its own mix of sizes.
+/// Fills this many pages, and deletes two thirds of the keys in this many commits. Each seed has its own mix of sizes.
 pub fn thin(db: &Db, seed: u64, pages: u64, commits: u64) {
     let mut rng = Rng(seed);
     let usual = [100, 280, 350, 560, 750, 1300, 5000][seed as usize % 7];

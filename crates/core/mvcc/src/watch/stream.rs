@@ -197,7 +197,7 @@ mod tests {
         (stream, memory, config)
     }
 
-    /// Queues a response that takes so many bytes in all.
+    /// Queues a response that takes this many bytes in all.
     fn push(stream: &mut Stream, bytes: usize, config: &HubConfig) {
         let empty = StreamResponse::control(ResponseKind::Events, 0, 1);
         stream.push(StreamResponse { events_len: bytes - OUTPUT_COST, ..empty }, config.stream_bytes_max);

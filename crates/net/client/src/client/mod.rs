@@ -57,7 +57,7 @@ impl Client {
         Client::with_stream_window(config, STREAM_WINDOW)
     }
 
-    /// Like [`Client::new`]. A member sends at most so many bytes of each response before the caller reads them.
+    /// Like [`Client::new`]. A member sends at most `bytes` bytes of each response before the caller reads them.
     pub fn with_stream_window(config: Config, bytes: u32) -> Result<Client, Error> {
         let (pool, auth) = (Arc::new(Pool::new(&config, bytes)?), Arc::new(Auth::new(&config)?));
         Ok(Client { config: Arc::new(config), pool, auth, deadline: None, metadata: Vec::new() })

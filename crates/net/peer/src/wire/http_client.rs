@@ -24,7 +24,7 @@ use super::connection::connect;
 use super::url::PeerUrl;
 use crate::config::Dialing;
 
-/// Idle connections to one address. Only requests about leases use so many at a time.
+/// The most idle connections to one address. Only requests about leases use this many at a time.
 pub(crate) const IDLE_CONNECTIONS_MAX: usize = 200;
 /// Shorter than the 5 s after which the other end closes an idle connection, and longer than the 4 s between probes.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(4800);

@@ -1,5 +1,5 @@
-//! Takes the key of a failed call out of its queue, unless a retry with the same lease may have been granted it.
-//! docs/design.md has the rules.
+//! Removes the key of a failed call from its queue, unless a retry with the same lease may have been granted the lock.
+//! The README of this crate has the rules.
 
 use super::queue::{self, QueuePosition};
 use access::Credentials;

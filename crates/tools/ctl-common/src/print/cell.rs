@@ -1,4 +1,5 @@
-//! Other people's text in a table. It must not control the terminal, reorder its line, or push the other columns away.
+//! Makes foreign text safe for a table. It must not control the terminal, reorder its line, or push the other columns
+//! away.
 
 use gotext::quote_bytes;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
@@ -32,7 +33,7 @@ fn is_kept(byte: &u8) -> bool {
     matches!(byte, b'"' | b'\\' | b'\t')
 }
 
-/// Letters that are written from right to left take the figures beside them along.
+/// Escapes right-to-left letters, because they would reorder the numbers beside them.
 fn escape_right_to_left(char: char) -> String {
     match u32::from(char) {
         code @ (0x0590..=0x08ff | 0xfb1d..=0xfdff | 0xfe70..=0xfefe) => format!("\\u{code:04x}"),

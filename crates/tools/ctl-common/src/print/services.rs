@@ -43,7 +43,7 @@ impl Printer {
     }
 }
 
-/// Other people's text, whole, on one line and without power over a terminal.
+/// Makes foreign text fit on one line and safe to print on a terminal, without shortening it.
 fn escaped(text: &str) -> String {
     let quoted = gotext::quote(text);
     quoted[1..quoted.len() - 1].replace("\\\"", "\"")

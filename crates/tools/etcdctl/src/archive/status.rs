@@ -79,8 +79,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// Whether the archive has all that the cluster had `waited` ago, at revision `wanted`. Changes of users and leases
-/// show only in the lag. An archive that is ahead of the member may be that of an earlier cluster.
+/// Whether the archive has everything that the cluster had `waited` ago, at revision `wanted`. Changes of users and
+/// leases don't raise the revision, so only the lag shows them. An archive that is ahead of the member may belong to an
+/// earlier cluster.
 fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) -> bool {
     !status.incomplete
         && status.error != ARCHIVE_LEFT_BEHIND
@@ -109,7 +110,7 @@ async fn ask(ctx: &Context, clients: &mut Clients, endpoint: &str) -> Result<Res
     Ok(status.map(|status| Found { endpoint: endpoint.to_owned(), status }))
 }
 
-/// The status of the writer or, if there is none, the most telling one of another member. The other members of the
+/// The status of the writer or, if there is none, the most informative one of another member. The other members of the
 /// cluster are asked only if none of the given endpoints writes.
 async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit> {
     let (mut endpoints, mut next) = (ctx.endpoints().to_vec(), 0);

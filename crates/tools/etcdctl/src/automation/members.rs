@@ -1,4 +1,4 @@
-//! What several commands need: who is ready, a safe removal, and attempts until a deadline.
+//! What several commands share: finding the ready members, removing a member safely, and retrying until a deadline.
 
 use std::time::{Duration, Instant};
 
@@ -100,7 +100,8 @@ impl<'a> Cluster<'a> {
         self.client.until(Some(self.ctx.deadline()))
     }
 
-    /// From now on it also uses the client URLs of the members, since its endpoints may be among those that go.
+    /// Adds the members' client URLs to the client's endpoints, because the given endpoints may belong to members that
+    /// are about to be removed.
     pub async fn widen(&mut self) -> Result<(), Error> {
         let (cluster_id, _) = self.status().await?;
         let mut config = self.client.config().clone();
@@ -128,7 +129,7 @@ impl<'a> Cluster<'a> {
         Ok(members)
     }
 
-    /// A client of this very member, which has just made a linearizable read.
+    /// A client of exactly this member, after it has made a linearizable read.
     async fn client_of(&self, member: &Member, cluster_id: u64) -> Result<Client, String> {
         let mut failure = "it has not started".to_owned();
         for url in &member.client_urls {
@@ -145,8 +146,9 @@ impl<'a> Cluster<'a> {
         Err(failure)
     }
 
-    /// Errs unless the learner applies a new entry, and reports no fault in its data. In an idle cluster, a leader would promote
-    /// one that has died or is cut off. A learner of etcd refuses logins, so only its metrics can tell.
+    /// Fails unless the learner applies a new entry and reports no fault in its data. Without this check, the leader of
+    /// an idle cluster would promote a learner that has died or is cut off. A learner that runs etcd refuses logins, so
+    /// only its metrics can be used.
     pub async fn check_learner(&self, learner: &Member) -> Result<(), String> {
         let index = self.new_entry().await?;
         tokio::time::sleep(PAUSE).await;
@@ -175,7 +177,7 @@ impl<'a> Cluster<'a> {
         Ok(client.call(&methods::STATUS, StatusRequest {}).await.map_err(|error| error.to_string())?.raft_index)
     }
 
-    /// Who is ready, and who is connected with whom.
+    /// Which members are ready, and which are connected with each other.
     pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut rows = self.reported_readiness().await?;
         let ids: Vec<u64> = rows.iter().filter_map(|row| Some(row.member.as_ref()?.id)).collect();
@@ -200,7 +202,8 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// As a member sees it. etcd can't tell, so then each member is asked from here.
+    /// The readiness as a member reports it. etcd can't report it, so in that case this command asks each member
+    /// itself.
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut first = self.any_view().await?;
         if !views::is_informed(&first) {

@@ -1,4 +1,5 @@
-//! The commands that keep a cluster whole: `autopilot`, `member can-stop`, `member ready`, `member repair` and `member replace`.
+//! The commands that keep a cluster healthy: `autopilot`, `member can-stop`, `member ready`, `member repair` and
+//! `member replace`.
 
 mod can_stop;
 mod members;

@@ -35,7 +35,8 @@ pub const COMMAND: Command = Command {
     ..Command::DEFAULT
 };
 
-/// A member with `--join` adds itself again sooner. After this time, the autopilot has taken the learner for dead.
+/// A member with `--join` adds itself again within this time. After it, assume that the autopilot has removed the
+/// learner as dead.
 const UNLISTED_MAX: Duration = Duration::from_secs(3);
 
 struct Plan {
@@ -97,7 +98,8 @@ impl Plan {
         let or_given = |old: &str| if name.is_empty() { old } else { name }.to_owned();
         let old = match find(members.clone(), word) {
             Ok(old) if !old.is_learner => old,
-            // What an interrupted run leaves is a learner. The name alone could mean a broken learner, which must get no vote.
+            // An interrupted run leaves a learner behind. A matching name alone is not enough: it could be a broken
+            // learner, which must not be promoted.
             found => {
                 let is_new = |member: &&Member| urls.as_ref().is_some_and(|urls| has_any(member, urls));
                 let Some(new) = members.filter(|member| member.is_learner).find(is_new) else {
@@ -150,7 +152,7 @@ impl Plan {
         ))
     }
 
-    /// It goes by the URLs, because a member with `--join` takes another ID.
+    /// Promotes the learner. It is identified by its URLs, because a member with `--join` gets another ID.
     async fn promote(
         &self,
         cluster: &Cluster<'_>,

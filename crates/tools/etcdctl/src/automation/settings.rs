@@ -78,8 +78,8 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// For members of etcd and of earlier releases, whose full database takes only a deletion.
-/// Returns whether that has ended the pause; after a copy it does not.
+/// Resumes by deleting the key. This is for members that run etcd or earlier releases, whose full database accepts only
+/// deletions. Returns whether that ended the pause, which it does not after settings have been copied in.
 async fn resume_by_deletion(client: &Client) -> Result<bool, client::Error> {
     let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
     match client.call(&methods::DELETE_RANGE, request).await {
@@ -195,8 +195,8 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
         if costs_voter {
             autopilot::readiness::can_stay(&cluster.readiness().await?, stays).map_err(Halt::Wait)?;
         }
-        // First, or a removed member would find its place free.
-        // It allows the autopilot no removal, since that would not know which members are to stay.
+        // Resize first, or a removed member would find its place free. This does not allow the autopilot to remove
+        // members, because it would not know which ones should stay.
         let resize = |stored: &mut Stored| stored.resize(size, Vec::new());
         change_settings(&cluster.timed(), resize).await?;
         // A learner without a name may be one of those that are still to come.
@@ -206,7 +206,7 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
     leaving.sort_by(|one, other| rank(&other.name).cmp(&rank(&one.name)));
     while !leaving.is_empty() {
         let removed = persist(deadline, async || {
-            // Those that are down go first, or the rest might never have a ready majority.
+            // Remove the members that are down first, or the rest might never have a ready majority.
             let rows = cluster.readiness().await?;
             let is_down =
                 |member: &Member| rows.iter().any(|row| row.member.as_ref() == Some(member) && !row.is_ready());

@@ -32,8 +32,8 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Whether this member leads, and so knows all members, but knows neither the other one nor its leader. A learner
-    /// proves nothing, since it keeps the name of a leader that is long gone.
+    /// Whether this member is the leader, and so knows all members, but knows neither the other member nor its leader.
+    /// A learner proves nothing, because it keeps naming a leader that is long gone.
     pub fn excludes(&self, other: &Answer) -> bool {
         let is_listed = |id: u64| self.facts.members.iter().any(|member| member.id == id);
         let leads = self.leader() == Some(self.member_id) && is_listed(self.member_id);
@@ -98,7 +98,8 @@ fn has_timed_out(error: &Error) -> bool {
     matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable)
 }
 
-/// A login is as slow as a write, and slow writes are a reason to ask. `anonymous` is what the member tells without one.
+/// Asks again with a longer timeout. A login is as slow as a write, and slow writes are a common reason to run the
+/// doctor. `anonymous` is what the member reports without a login.
 async fn ask_with_long_timeout(
     ctx: &Context,
     endpoint: &str,

@@ -1,4 +1,5 @@
-//! Asks the given endpoints, then the members of which those know too little, and at last tries to use them all.
+//! Asks the given endpoints, then the members about which those know too little, and finally runs the trials on all of
+//! them.
 
 use cli::exit::Exit;
 use diagnosis::facts::{LOGIN_TIMEOUT, is_same};

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::plan::{Order, Plan, TXN_BYTES_MAX};
 use crate::context::Context;
 
-/// A transaction is tried for so many times `--command-timeout`.
+/// A transaction is retried for up to this multiple of `--command-timeout`.
 const TIMEOUTS_MAX: u32 = 6;
 const PAUSE: Duration = Duration::from_millis(250);
 const AGAIN: &str = " Another import compares again, and writes the rest.";
@@ -71,7 +71,8 @@ pub async fn apply(ctx: &Context, plan: Plan, ops_max: usize, order: Order) -> R
     Ok(done)
 }
 
-/// Outlasts an election, and a limit that holds the transaction back. Its conditions make it safe to send again.
+/// Writes a transaction, and retries it through an election or a limit that delays it. Its conditions make it safe to
+/// send again.
 async fn write(ctx: &Context, txn: &TxnRequest, is_in_doubt: &mut bool) -> Result<TxnResponse, Error> {
     let began = Instant::now();
     let retry_time_max = ctx.deadline().duration_since(began).saturating_mul(TIMEOUTS_MAX);

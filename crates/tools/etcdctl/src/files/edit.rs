@@ -39,7 +39,7 @@ pub const COMMAND: Command = Command {
 };
 
 const NAME_BYTES_MAX: usize = 100;
-/// Nobody has looked at a value within this time.
+/// If the editor returns within this time, the user can't have looked at the value.
 const QUICK_RETURN: Duration = Duration::from_millis(1500);
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {

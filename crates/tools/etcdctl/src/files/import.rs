@@ -92,7 +92,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// Refuses what is nearly always a slip: a missing slash, or a variable of the shell that is not set.
+/// Refuses what is nearly always a mistake: a missing slash, or a shell variable that is not set.
 fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
     let lacks_slash = prefix.ends_with(b"/") && lacks_separator(flags.get(FROM_PREFIX).as_bytes());
     let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_concern() {

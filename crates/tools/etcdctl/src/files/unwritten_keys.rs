@@ -1,6 +1,6 @@
-//! The keys that an import relies on, but does not write: those that already had their values, and with `--prune` those that
-//! did not exist. No transaction can name them all, so their history is read afterwards. Of two imports at once, the later one
-//! then fails, instead of leaving a mixture of both files unnoticed.
+//! Checks the keys that an import relies on but does not write: those that already had the right values, and with
+//! `--prune` those that did not exist. No transaction can compare them all, so their history is read afterwards. If two
+//! imports run at once, the later one then fails, instead of silently leaving a mixture of both files.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ impl<'a> UnwrittenKeys<'a> {
         UnwrittenKeys { prefix, compared_revision, pruning, unchanged_keys }
     }
 
-    /// Errs if somebody else has changed one of them between the comparison and the last write.
+    /// Fails if another client has changed one of these keys between the comparison and the last write.
     pub async fn check(self, ctx: &Context, done: &Done) -> Result<(), Exit> {
         if done.revision - self.compared_revision == done.transactions as i64 {
             return Ok(());

@@ -1,5 +1,5 @@
-//! `member compare`: how a member of Quorate does beside members of etcd. All figures come from the pages of metrics, which
-//! both programs have and which need no login.
+//! `member compare`: compares a member that runs Quorate with members that run etcd. All figures come from the pages of
+//! metrics, which both programs have and which need no login.
 
 use std::time::Duration;
 

@@ -105,7 +105,7 @@ pub(super) fn described(invocation: &Invocation, deregister_after: &str) -> Resu
     let (flags, address) = (&invocation.flags, invocation.text(1));
     let (host, port) = split_address(&address).map_err(Exit::bad_args)?;
     let port = port.ok_or_else(|| Exit::bad_args(format!("the address {} has no port", gotext::quote(&address))))?;
-    // The server takes 0 for the default, which is not what somebody means who types it.
+    // The server treats 0 as the default, which is not what a user who types it means.
     if let Some(flag) =
         [WEIGHT, FAILURES, SUCCESSES].into_iter().find(|flag| flags.is_given(*flag) && flags.get(*flag) == 0)
     {

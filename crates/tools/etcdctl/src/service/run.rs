@@ -71,7 +71,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             () = keep(ctx, instance.clone(), ttl, &mut session) => None,
             () = &mut passing_on => None,
         };
-        // The instance goes first, so that clients stop coming before the command ends.
+        // Deregister the instance first, so that clients stop coming before the command ends.
         clean_up(session.close()).await?;
         loop {
             send(child.id(), signal)?;
@@ -130,8 +130,8 @@ async fn keep(ctx: &Context, mut instance: Instance, ttl: i64, session: &mut Ses
     }
 }
 
-/// A session gives its lease up if no member answers for its TTL. But a new leader extends all leases, so this goes on
-/// trying. Never returns.
+/// A session abandons its lease if no member answers for its TTL. But a new leader extends all leases, so this keeps
+/// trying to renew it. Never returns.
 async fn renew_after_outage(ctx: &Context, session: &Session) {
     session.lost().await;
     loop {

@@ -1,4 +1,4 @@
-//! How far a restore raises the revision. Clients must not see a revision twice, also after a second restore.
+//! Decides how far a restore raises the revision. Clients must not see a revision twice, even after a second restore.
 
 use archive::Time;
 use cli::exit::Exit;
@@ -12,7 +12,7 @@ pub const BUMP_REVISION: TypedFlag<u64> = TypedFlag::new(
 );
 /// Half of the revisions, which leaves enough for the new cluster.
 const BUMP_MAX: u64 = 1 << 61;
-/// More than a restored cluster writes before somebody decides to restore it again.
+/// More revisions than a restored cluster writes before an operator decides to restore it again.
 const STEP: i64 = 1_000_000_000;
 
 #[derive(Clone, Copy)]
@@ -37,7 +37,7 @@ impl Raise {
         Raise { by: self.by + micros as i64, ..self }
     }
 
-    /// What a second restore needs once clients have used this one; `None` if the clock sees to that.
+    /// The amount that a second restore needs once clients have used this one; `None` if the clock takes care of that.
     pub fn next(self) -> Option<i64> {
         (self.by > 0 && !self.is_by_clock).then_some(self.by + STEP)
     }

@@ -1,4 +1,4 @@
-//! Decides which source has the most, and whose writes may be missing from it. No I/O.
+//! Decides which source has the most data, and which members' writes may be missing from it. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,9 +79,9 @@ impl Summary {
     }
 }
 
-/// Returns the position of the source with the most: of those with every committed entry, the one that raft would
-/// elect. Among equal logs, a verified database wins, and then the higher commit index. `differing` names the sources
-/// that are known to have other data, so that their revisions say nothing about their history.
+/// Returns the position of the source with the most data: among those with every committed entry, the one that raft
+/// would elect. Among equal logs, a verified database wins, and then the higher commit index. `differing` names the
+/// sources that are known to have different data, so that their revisions say nothing about their history.
 pub fn choose(sources: &[Summary], differing: &BTreeSet<String>) -> Result<usize, String> {
     for (a, b) in sources.iter().flat_map(|a| sources.iter().map(move |b| (a, b))) {
         if a.cluster_id != b.cluster_id {
@@ -112,7 +112,7 @@ pub fn different_histories(one: &str, other: &str) -> String {
 }
 
 /// The names of the databases that lead to the same data as an unverified source, and of those that don't. The database
-/// that the source was made from is among the first.
+/// that the source was made from counts as agreeing.
 #[derive(Default)]
 pub struct Witnesses {
     pub agreeing: Vec<String>,
@@ -120,7 +120,7 @@ pub struct Witnesses {
 }
 
 impl Witnesses {
-    /// Whether nothing but a guess could prefer the source's data.
+    /// Whether the witnesses leave no reason, other than a guess, to prefer the source's data.
     pub fn refute(&self) -> bool {
         !self.differing.is_empty() && self.differing.len() >= self.agreeing.len()
     }

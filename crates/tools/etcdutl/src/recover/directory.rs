@@ -36,9 +36,9 @@ pub struct Directory {
 
 /// Why the database of a directory can't be used.
 pub enum Unusable {
-    /// Another source may stand in for it.
+    /// The database is damaged. That of another source may replace it.
     Damaged(String),
-    /// The same, but it says nothing about this log.
+    /// The same, but the database says nothing about this log.
     Foreign(String),
     Other(Failure),
 }
@@ -154,7 +154,7 @@ impl Directory {
         }
     }
 
-    /// Why this log can't be the one that has made the state, if there is proof.
+    /// The evidence, if there is any, that this log can't be the one that produced the state.
     pub fn foreign_log_evidence(&self, state: &State) -> mvcc::Result<Option<String>> {
         let EntryId { term, index } = state.consistent();
         // etcd 3.4 stores no term.

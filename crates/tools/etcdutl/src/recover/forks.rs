@@ -1,4 +1,4 @@
-//! Finds directories of one cluster whose histories have parted, as after `--force-new-cluster` or a rollback.
+//! Finds directories of one cluster whose histories have diverged, as after `--force-new-cluster` or a rollback.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

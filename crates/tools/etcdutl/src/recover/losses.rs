@@ -14,7 +14,7 @@ pub struct Losses {
     pub old_values: Vec<(Bytes, i64)>,
     /// Changes of keys whose names are unknown.
     pub revisions: Vec<RangeInclusive<i64>>,
-    /// Names that the damaged bytes of those revisions spell.
+    /// Key names decoded from the damaged bytes of those revisions.
     pub suspected_keys: BTreeSet<Bytes>,
     /// Keys that those revisions may have changed or deleted.
     pub outdated_keys: Vec<Bytes>,
@@ -24,7 +24,7 @@ pub struct Losses {
     pub uncertain_keys: BTreeSet<Bytes>,
     /// Buckets of the database that lack pairs, such as leases or users.
     pub buckets: Vec<String>,
-    /// Whether the user root had to be created anew.
+    /// Whether the user root had to be recreated.
     pub has_lost_root: bool,
 }
 

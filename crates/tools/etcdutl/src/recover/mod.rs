@@ -1,4 +1,4 @@
-//! `recover`: compares what is left of a cluster, and makes a new one from the source that has the most.
+//! `recover`: compares what is left of a cluster, and makes a new one from the source that has the most data.
 //!
 //! Sources are only read. Nothing is written before the operator has agreed.
 

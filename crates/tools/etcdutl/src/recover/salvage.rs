@@ -1,4 +1,4 @@
-//! The last resort: all that is intact in the database and the log of one directory, with a list of the rest.
+//! The last resort: recovers everything intact from the database and the log of one directory, and lists what is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -124,7 +124,7 @@ fn apply_remains(
     salvaged: &Salvaged,
     losses: &mut Losses,
 ) -> Result<(), Failure> {
-    // Once a write is missing or may have gone another way, so may each later one with a condition.
+    // Once a write is missing or may have had a different outcome, the same is true of every later conditional write.
     let mut has_diverged = !salvaged.lost_revisions.is_empty() || !salvaged.incomplete_buckets.is_empty();
     let lost_keys: BTreeSet<&Bytes> = salvaged.lost_puts.iter().map(|(key, _)| key).collect();
     for entry in remains.entries.range(state.applied().index + 1..).map(|(_, entry)| entry) {
@@ -183,8 +183,8 @@ fn settle_lost_keys(state: &mut State, salvaged: Salvaged, revision: i64, losses
     if losses.is_empty() { Ok(()) } else { Ok(hide_gaps(state.store_mut(), &losses.keys)?) }
 }
 
-/// Without root, nobody could ever manage a cluster that requires a login. The new root has no valid password, so it opens
-/// nothing. Returns whether it was missing.
+/// Recreates the user root if it is missing, and returns whether it was. Without root, nobody could ever manage a
+/// cluster that requires a login. The new root has no valid password, so it grants no access.
 fn recreate_root(state: &mut State) -> bool {
     state.publish();
     let view = state.reader().view();

@@ -46,7 +46,7 @@ pub struct Sources {
     sound: Vec<Directory>,
     /// Those of which only the log can be used.
     damaged: Vec<Directory>,
-    /// They hold the databases that stand in for damaged ones.
+    /// They hold the databases that replace damaged ones.
     scratch_dirs: Vec<TempDir>,
 }
 
@@ -63,7 +63,7 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
         sources.differing.extend(files.is_refuted.then(|| files.name.clone()));
         match sources.open(files) {
             Opened::Sound(directory, state) => {
-                // Verified databases are the first to stand in for damaged ones.
+                // Verified databases are the first choice to replace damaged ones.
                 let is_verified = state.store().is_verified() && !files.is_refuted;
                 let place = if is_verified { 0 } else { sound.len() };
                 let has_other_log = directory.has_log_of_another_member(&state);
@@ -108,7 +108,7 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
         }
         sources.damaged.push(directory);
     }
-    // A source that is whole is worth more than one with holes, even if it is older.
+    // A complete source is worth more than one with holes, even if it is older.
     if sources.summaries.iter().all(|summary| matches!(summary.kind, Kind::Database { .. })) {
         let damaged = std::mem::take(&mut sources.damaged);
         let is_only = directories.len() == 1;

@@ -87,7 +87,7 @@ impl Image {
         Image::new().subtree(ROOT, leaves)
     }
 
-    /// Three levels. The root has the branches 4 and 5, with so many leaves from page 100 on. Leaf `100 + n` has the
+    /// Three levels. The root has the branches 4 and 5, with this many leaves from page 100 on. Leaf `100 + n` has the
     /// keys `10 * n` and `10 * n + 1`.
     pub fn of_two_branches(first: u64, second: u64) -> Image {
         let leaves = |range: Range<u64>| range.map(|n| (100 + n, pairs(10 * n..10 * n + 2, 50)));
@@ -95,7 +95,7 @@ impl Image {
         image.subtree(4, leaves(0..first)).subtree(5, leaves(first..first + second))
     }
 
-    /// A bucket with the key 0, whose tree has so many levels of one page each.
+    /// A bucket with the key 0, whose tree has this many levels of one page each.
     pub fn of_depth(levels: u64) -> Image {
         let leaf = ROOT + levels - 1;
         (ROOT..leaf).fold(Image::new(), |image, id| image.branch(id, &[(0, id + 1)])).leaf(leaf, &pairs(0..1, 5))
@@ -252,7 +252,7 @@ pub fn write_file(disk: &MemDisk, path: &str, bytes: &[u8]) {
     file.write_all_at(0, bytes).unwrap();
 }
 
-/// Inverts so many bytes, from this offset in a page on. Checksums can correct one.
+/// Inverts this many bytes, from this offset in a page on. Checksums can correct one.
 pub fn flip(disk: &MemDisk, id: u64, offset: usize, bytes: usize) {
     for at in offset..offset + bytes {
         disk.corrupt(Path::new(PATH), id * PAGE as u64 + at as u64, 0xff).unwrap();

@@ -102,7 +102,7 @@ impl Spy {
         self.fail(move |access| access.is_of_database() && access.is_read() && has_page(access));
     }
 
-    /// Runs `action` before the access that follows so many others for which `counts` is true.
+    /// Runs `action` before the access that follows this many others for which `counts` is true.
     pub fn once_after(
         &self,
         others: usize,

@@ -25,7 +25,7 @@ use crate::store::digest::Note;
 use crate::store::rebuild::{self, LoadedKeys, change_of};
 use crate::store::{EntryId, index_file};
 
-/// Stands in for the value of a lost put.
+/// The placeholder for the value of a lost put.
 pub const LOST_VALUE: &[u8] = b"\0this value was lost with a damaged page\0";
 /// Of one commit of the copy.
 const BATCH_BYTES: usize = 8 << 20;

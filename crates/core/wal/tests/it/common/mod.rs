@@ -45,7 +45,7 @@ pub fn shared(disk: &MemDisk) -> Arc<dyn Disk> {
     Arc::new(disk.clone())
 }
 
-/// Lets one operation of this kind fail, after so many have succeeded.
+/// Lets one operation of this kind fail, after this many have succeeded.
 pub fn fail(disk: &MemDisk, operation: Operation, after: u64, error: ErrorKind) {
     disk.inject(Fault { operation, after, times: 1, error });
 }

@@ -35,7 +35,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// For a kind of which so many objects ever exist.
+    /// For a kind of which this many objects ever exist.
     pub fn new(kind: Kind, total_count: usize, values: Values) -> Listing {
         let stored = vec![Stored::default(); if kind == Kind::Other { 0 } else { total_count }];
         Listing { kind, values, last_key: Bytes::new(), count: 0, stored, total_count, fault: None }

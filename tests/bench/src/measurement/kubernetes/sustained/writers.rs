@@ -17,11 +17,12 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// As in Kubernetes, an API server uses a lease for so many events, or for a twentieth of their TTL.
+/// As in Kubernetes, an API server uses a lease for this many events, or for a twentieth of their TTL.
 pub const EVENTS_PER_LEASE: usize = 1000;
 const LEASE_REUSE_SHARE: f64 = 0.05;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// If the writes of so many seconds are open, further ones fail without being sent. This bounds the generator's memory.
+/// If the writes of this many seconds are open, further ones fail without being sent. This bounds the generator's
+/// memory.
 const BACKLOG_SECS_MAX: f64 = 10.0;
 
 /// Sends the writes of one kind, in turn through all API servers. Returns when all have ended.
