@@ -23,7 +23,7 @@ pub struct SearchRequest {
     /// The largest number of hits in this page, at most 1000. 0 means 100.
     #[prost(int64, tag = "8")]
     pub limit: i64,
-    /// So many bytes at the start of each key are not searched. A proxy adds the length of its namespace.
+    /// The number of bytes at the start of each key that are not searched. A proxy adds the length of its namespace.
     #[prost(uint64, tag = "9")]
     pub key_offset: u64,
 }
@@ -386,10 +386,10 @@ pub struct ClusterFacts {
     pub members_index: u64,
     #[prost(message, repeated, tag = "3")]
     pub facts: ::prost::alloc::vec::Vec<MemberFacts>,
-    /// Endpoints that the person who asks has named, and that have not answered.
+    /// Endpoints that the user has named, and that have not answered.
     #[prost(message, repeated, tag = "4")]
     pub failed_endpoints: ::prost::alloc::vec::Vec<FailedEndpoint>,
-    /// What that person's client has tried, after all other facts were gathered.
+    /// What the user's client has tried, after all other facts were gathered.
     #[prost(message, repeated, tag = "5")]
     pub trials: ::prost::alloc::vec::Vec<Trial>,
     /// What it could not try, in sentences.
@@ -438,7 +438,7 @@ pub struct Attempt {
     #[prost(int64, tag = "2")]
     pub took_ms: i64,
 }
-/// Something that a member has gone through in the last quarter of an hour.
+/// An event or a fault at a member in the last 15 minutes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Episode {
     #[prost(enumeration = "episode::Kind", tag = "1")]
@@ -558,7 +558,7 @@ pub struct FailedEndpoint {
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
 }
-/// What a member says of itself. Members also send this to each other.
+/// What a member reports about itself. Members also send this to each other.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberFacts {
     #[prost(uint64, tag = "1")]
@@ -830,7 +830,7 @@ pub struct Setting {
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
 }
-/// Somebody has met a limit in the last ten seconds.
+/// A caller has hit a limit in the last ten seconds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Shortage {
     #[prost(enumeration = "shortage::Cause", tag = "1")]
@@ -1013,7 +1013,7 @@ pub struct ServiceFacts {
     pub instances: i64,
     #[prost(int64, tag = "6")]
     pub critical_instances: i64,
-    /// Critical instances that are not deregistered, because so many checks fail at once.
+    /// Critical instances that are not deregistered, because too many checks fail at once.
     #[prost(int64, tag = "7")]
     pub held_removals: i64,
     /// Instances with a check, if this member runs no checks.
@@ -1087,7 +1087,7 @@ pub struct MemberReadiness {
     /// The members to which it can't connect, or can't send large packets.
     #[prost(uint64, repeated, tag = "3")]
     pub disconnected: ::prost::alloc::vec::Vec<u64>,
-    /// Whether it has said so. Members of etcd and of earlier releases don't.
+    /// Whether the member has reported its links. Members that run etcd or earlier releases don't.
     #[prost(bool, tag = "4")]
     pub tells_links: bool,
 }
@@ -1165,7 +1165,7 @@ pub struct RepairResponse {
     #[prost(uint64, tag = "2")]
     pub donor_id: u64,
 }
-/// The replicated state at one index, as a few numbers. docs/design.md says what they leave out.
+/// The replicated state at one index, as a few numbers. crates/core/integrity/README.md says what they leave out.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateDigest {
     #[prost(uint64, tag = "1")]
@@ -1234,7 +1234,7 @@ pub struct IntegrityFacts {
     /// An index that it had applied about a minute ago. An older digest does not show that members are equal now.
     #[prost(uint64, tag = "9")]
     pub recent_index: u64,
-    /// Its own, and those that members without digests have told it.
+    /// Its own hashes, and those that members without digests have reported to it.
     #[prost(message, repeated, tag = "10")]
     pub compaction_hashes: ::prost::alloc::vec::Vec<CompactionHash>,
     /// The members whose digests were equal to its own within the last minute.

@@ -19,10 +19,10 @@ pub struct ClusterFacts {
     pub members_index: u64,
     #[prost(message, repeated, tag = "3")]
     pub facts: ::prost::alloc::vec::Vec<MemberFacts>,
-    /// Endpoints that the person who asks has named, and that have not answered.
+    /// Endpoints that the user has named, and that have not answered.
     #[prost(message, repeated, tag = "4")]
     pub failed_endpoints: ::prost::alloc::vec::Vec<crate::quoratepb::FailedEndpoint>,
-    /// What that person's client has tried, after all other facts were gathered.
+    /// What the user's client has tried, after all other facts were gathered.
     #[prost(message, repeated, tag = "5")]
     pub trials: ::prost::alloc::vec::Vec<crate::quoratepb::Trial>,
     /// What it could not try, in sentences.
@@ -34,7 +34,7 @@ pub struct ClusterFacts {
     #[prost(bool, tag = "8")]
     pub split_has_other_id: bool,
 }
-/// Something that a member has gone through in the last quarter of an hour.
+/// An event or a fault at a member in the last 15 minutes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Episode {
     #[prost(enumeration = "episode::Kind", tag = "1")]
@@ -134,7 +134,7 @@ pub mod episode {
         }
     }
 }
-/// What a member says of itself. Members also send this to each other.
+/// What a member reports about itself. Members also send this to each other.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberFacts {
     #[prost(uint64, tag = "1")]
@@ -403,13 +403,13 @@ pub struct MemberReadiness {
     /// The members to which it can't connect, or can't send large packets.
     #[prost(uint64, repeated, tag = "3")]
     pub disconnected: ::prost::alloc::vec::Vec<u64>,
-    /// Whether it has said so. Members of etcd and of earlier releases don't.
+    /// Whether the member has reported its links. Members that run etcd or earlier releases don't.
     #[prost(bool, tag = "4")]
     pub tells_links: bool,
     /// Why it would not start again. Empty if no reason is known.
     #[prost(string, tag = "5")]
     pub start_obstacle: ::prost::alloc::string::String,
-    /// Whether it has told about its data, its free space, large packets and what a start needs.
+    /// Whether the member has reported on its data, its free space, large packets, and what its next start needs.
     #[prost(bool, tag = "6")]
     pub tells_all: bool,
 }
@@ -503,7 +503,7 @@ pub struct IntegrityFacts {
     /// An index that it had applied about a minute ago. An older digest does not show that members are equal now.
     #[prost(uint64, tag = "9")]
     pub recent_index: u64,
-    /// Its own, and those that members without digests have told it.
+    /// Its own hashes, and those that members without digests have reported to it.
     #[prost(message, repeated, tag = "10")]
     pub compaction_hashes: ::prost::alloc::vec::Vec<crate::quoratepb::CompactionHash>,
     /// The members whose digests were equal to its own within the last minute.
@@ -549,7 +549,7 @@ pub struct IntegrityFacts {
     /// Whether it has differed from others, but no longer knows how. This holds until it is compared, or its data is replaced.
     #[prost(bool, tag = "26")]
     pub verdict_lost: bool,
-    /// The directories with old data that may be the only newest, so that only an operator deletes them.
+    /// The directories with old data that may be the only copy of the newest writes, so only an operator deletes them.
     #[prost(string, repeated, tag = "27")]
     pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Those of them with committed writes that a snapshot from the leader lacked.
