@@ -1,74 +1,84 @@
-//! What the node does with the results of comparing itself with the other members.
+//! Keeps the members from disagreeing about `--max-learners`.
+//!
+//! A current release takes the limit from the entry that adds a learner. etcd and earlier releases use their own flag
+//! instead. The regular comparisons between the members tell which member does what.
 
-use autopilot::comparison::Standing;
+use std::collections::{BTreeMap, BTreeSet};
+
 use proto::errors::ClientError;
 use proto::etcdserverpb::Member;
 use proto::raftpb::ConfChange;
 use state::Version;
 
-use super::Node;
+use super::context::Context;
 
-impl Node {
-    pub(super) fn compared(&mut self, standing: Standing, reads_learner_limit: Vec<(u64, bool)>) {
-        self.own_flag_member_answers = reads_learner_limit.iter().any(|(_, reads_it)| !reads_it);
-        // Such a member may have answered before it was restarted. The next comparison begins after this one.
+#[derive(Debug, Default)]
+pub(super) struct LearnerLimit {
+    /// For each member that has answered, whether it takes the limit from the log.
+    reads_limit: BTreeMap<u64, bool>,
+    /// The members that have connected again since the last comparison.
+    reconnected: BTreeSet<u64>,
+    /// Whether a member that uses its own flag has answered in the last comparison.
+    own_flag_member_answers: bool,
+}
+
+impl LearnerLimit {
+    /// Takes the answers of a comparison: for each member, whether it takes the limit from the log.
+    pub fn compared(&mut self, members: &[Member], answers: Vec<(u64, bool)>) {
+        self.own_flag_member_answers = answers.iter().any(|(_, reads_it)| !reads_it);
+        // A member that has reconnected may have answered before its restart. Its answer to the next comparison counts.
         let reconnected = std::mem::take(&mut self.reconnected);
-        self.reads_learner_limit.extend(reads_learner_limit.into_iter().filter(|(id, _)| !reconnected.contains(id)));
-        self.reads_learner_limit.retain(|id, _| self.members.iter().any(|member| member.id == *id));
-        self.standing = standing;
-        // No hand-over: this member's list can't say who is able to lead. The majority elects a leader by its own.
-        self.update_bar();
+        self.reads_limit.extend(answers.into_iter().filter(|(id, _)| !reconnected.contains(id)));
+        self.reads_limit.retain(|id, _| members.iter().any(|member| member.id == *id));
     }
 
-    pub(super) fn update_bar(&mut self) {
-        self.core.set_barred(self.standing == Standing::Outvoted || self.impairment.has_lost_storage);
-    }
-
-    /// A member that connects again may have been restarted with another release.
-    pub(super) fn forget_release_of(&mut self, peer: u64) {
-        if self.reads_learner_limit.remove(&peer).is_some() {
+    /// Forgets the answer of a peer that has connected again, since it may have been restarted with another release.
+    pub fn peer_connected(&mut self, peer: u64) {
+        if self.reads_limit.remove(&peer).is_some() {
             self.reconnected.insert(peer);
         }
     }
 
     /// The limit up to which learners may join by themselves; `None` if a member may apply another one.
-    pub(super) fn agreed_learner_limit(&self) -> Option<usize> {
-        let allows_only_one = self.applied.cluster_version.is_some_and(|version| version < Version::V3_6);
-        let limit = if allows_only_one { 1 } else { self.config.learners_max };
-        self.members.iter().all(|member| self.reads_limit(member)).then_some(limit)
+    pub fn agreed_limit(&self, cx: &Context) -> Option<usize> {
+        let allows_only_one = cx.applied.cluster_version.is_some_and(|version| version < Version::V3_6);
+        let limit = if allows_only_one { 1 } else { cx.config.learners_max };
+        cx.members.iter().all(|member| self.is_known_to_read_limit(cx, member)).then_some(limit)
     }
 
-    /// Writes a leader's limit into the addition of a learner. While a member answers that goes by its own flag, the
-    /// entry stays as it is, so that the others ask that member for the result, and follow it. Without such a member,
-    /// nobody could answer that question.
-    pub(super) fn with_learner_limit(&self, change: ConfChange) -> ConfChange {
-        let is_limited = self.config.learners_max == 0 || self.learner_count() > 0;
-        if self.core.is_leader() && is_limited && !self.own_flag_member_answers {
-            state::members::with_learner_limit(change, self.config.learners_max)
+    /// On a leader, writes its limit into a change that adds a learner.
+    ///
+    /// If a member that uses its own flag is reachable, the change stays as it is. The other members then ask that member
+    /// for the result, and adopt it. Without such a member, nobody could answer that question.
+    pub fn add_to(&self, cx: &Context, change: ConfChange) -> ConfChange {
+        let is_limited = cx.config.learners_max == 0 || learner_count(cx) > 0;
+        if cx.core.is_leader() && is_limited && !self.own_flag_member_answers {
+            state::members::with_learner_limit(change, cx.config.learners_max)
         } else {
             change
         }
     }
 
-    /// Refuses a further learner while a voter may go by its own flag, and no such member can be asked. That voter could
+    /// Refuses an additional learner if a voter may use its own flag, and no such member can be asked. That voter could
     /// decide differently from all others.
-    pub(super) fn check_further_learner(&self, change: &ConfChange) -> Result<(), ClientError> {
-        let is_further = state::members::adds_learner(change) && self.learner_count() > 0;
-        let has_unknown_voter = self.members.iter().any(|member| !member.is_learner && !self.reads_limit(member));
-        if !is_further || !has_unknown_voter || self.own_flag_member_answers || !self.config.strict_reconfig {
+    pub fn check(&self, cx: &Context, change: &ConfChange) -> Result<(), ClientError> {
+        let is_additional = state::members::adds_learner(change) && learner_count(cx) > 0;
+        let has_unknown_voter =
+            cx.members.iter().any(|member| !member.is_learner && !self.is_known_to_read_limit(cx, member));
+        if !is_additional || !has_unknown_voter || self.own_flag_member_answers || !cx.config.strict_reconfig {
             Ok(())
-        } else if self.learner_count() >= self.config.learners_max {
+        } else if learner_count(cx) >= cx.config.learners_max {
             Err(ClientError::TooManyLearners)
         } else {
             Err(ClientError::Unhealthy)
         }
     }
 
-    fn learner_count(&self) -> usize {
-        self.members.iter().filter(|member| member.is_learner).count()
+    fn is_known_to_read_limit(&self, cx: &Context, member: &Member) -> bool {
+        member.id == cx.id || self.reads_limit.get(&member.id) == Some(&true)
     }
+}
 
-    fn reads_limit(&self, member: &Member) -> bool {
-        member.id == self.id || self.reads_learner_limit.get(&member.id) == Some(&true)
-    }
+fn learner_count(cx: &Context) -> usize {
+    cx.members.iter().filter(|member| member.is_learner).count()
 }

@@ -1,5 +1,5 @@
-//! Requests about leases on the leader: renewals, remaining times, revocations, checkpoints. [`crate::lessor::Lessor`]
-//! tracks the deadlines.
+//! Requests about leases on the leader: renewals, remaining times, revocations, checkpoints. [`Lessor`] tracks the
+//! deadlines.
 //!
 //! Only the leader responds and lets leases expire, and it writes its proposals only to its own log. A leader that has
 //! lost its quorum notices that within two election timeouts. A new leader, elected at the earliest one election
@@ -10,17 +10,42 @@
 use std::time::Duration;
 
 use proto::errors::ClientError;
+use proto::raftpb::Message;
 
-use super::Node;
+use super::context::Context;
+use super::lease_handover::LeaseHandover;
+use super::proposals::Proposer;
+use super::reads::Reads;
+use super::unapplied_leases::UnappliedLeases;
 use crate::action::NodeResponse;
-use crate::event::{LeaseChange, ProposalKind, Ticket};
-use crate::lessor::{NEXT_SCAN, REVOKES_PER_SCAN, RenewError};
+use crate::config::Config;
+use crate::event::{AppliedBatch, LeaseChange, ProposalKind, Ticket};
+use crate::lessor::{Lessor, NEXT_SCAN, REVOKES_PER_SCAN, RenewError};
 use crate::requests;
 
 /// How long a request about a lease waits for the applier.
 const LEASE_CALL_WAIT: Duration = Duration::from_secs(1);
-/// After a pause of this many heartbeats, the process is assumed to have been suspended.
-const PAUSE_HEARTBEATS: u32 = 3;
+
+pub(super) struct Leases {
+    lessor: Lessor,
+    unapplied: UnappliedLeases,
+    handover: LeaseHandover,
+    /// Requests that wait for the applier, or for the end of a pause.
+    waiting: Vec<WaitingCall>,
+    /// Requests that wait until a quorum has confirmed the leadership, each with its deadline.
+    unconfirmed: Vec<(LeaseCall, Duration)>,
+    /// If the last scan could not revoke all expired leases: when to continue, and the index that must be applied first.
+    unfinished_scan: Option<(Duration, u64)>,
+    expired_count: u64,
+}
+
+/// A client's request about a lease.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeaseCall {
+    pub ticket: Ticket,
+    pub lease: i64,
+    pub request: LeaseRequest,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LeaseRequest {
@@ -28,201 +53,260 @@ pub(super) enum LeaseRequest {
     TimeLeft,
 }
 
-/// A waiting request about a lease.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LeaseCall {
-    ticket: Ticket,
-    lease: i64,
-    request: LeaseRequest,
+struct WaitingCall {
+    call: LeaseCall,
     /// The index that must be applied first.
     index: u64,
     deadline: Duration,
     /// Whether the lease has expired, so that the response waits for its revocation.
-    expired: bool,
+    awaits_revocation: bool,
 }
 
-impl LeaseCall {
-    pub(super) fn ticket(&self) -> Ticket {
-        self.ticket
+impl Leases {
+    /// `existing` are the leases in the applied state.
+    pub fn new(config: &Config, existing: &[LeaseChange], now: Duration) -> Self {
+        let checkpoints = config.lease_checkpoint.then_some(config.lease_checkpoint_interval);
+        let mut lessor = Lessor::new(checkpoints).with_ttl_min(config.lease_ttl_min_secs());
+        lessor.reset(existing, now);
+        Self {
+            lessor,
+            unapplied: UnappliedLeases::default(),
+            handover: LeaseHandover::default(),
+            waiting: Vec::new(),
+            unconfirmed: Vec::new(),
+            unfinished_scan: None,
+            expired_count: 0,
+        }
     }
-}
 
-impl Node {
-    /// Handles a request about a lease. A known lease is renewed immediately, like in etcd 3.7, unless that is
-    /// disabled. All other requests wait until everything committed so far is applied. A new leader must first have
-    /// applied an entry of its own term: earlier entries may revoke the lease. Each request waits for a revocation of its lease.
-    pub(super) fn lease_call(&mut self, ticket: Ticket, lease: i64, request: LeaseRequest, now: Duration) {
-        if !self.is_current_leader() {
-            return self.reply(ticket, NodeResponse::NotLeader { leader: self.core.leader() });
+    /// Handles a request about a lease.
+    ///
+    /// A known lease is renewed immediately, as in etcd 3.7, unless that is disabled. All other requests wait until
+    /// everything committed so far is applied. A new leader must first have applied an entry of its own term, because
+    /// earlier entries may revoke the lease. If the log has a revocation of the lease, the request always waits for it.
+    pub fn handle(&mut self, cx: &mut Context, proposer: &mut Proposer, reads: &mut Reads, call: LeaseCall) {
+        if !cx.is_current_leader() {
+            return cx.reply(call.ticket, NodeResponse::NotLeader { leader: cx.core.leader() });
         }
-        if self.leadership_unconfirmed {
-            let deadline = now + self.config.request_timeout();
-            self.unconfirmed_calls.push(LeaseCall { ticket, lease, request, index: 0, deadline, expired: false });
-            return self.reads.want_confirmation();
+        if cx.leadership.needs_confirmation() {
+            self.unconfirmed.push((call, cx.now + cx.config.request_timeout()));
+            return reads.request_confirmation();
         }
-        let known = request == LeaseRequest::Renew && self.lessor.knows(lease);
-        let index = match known {
-            true if self.applied.term != self.core.term() => self.core.last_index(),
-            true if self.config.fast_lease_renewal => 0,
-            _ => self.core.committed(),
+        let renews_known_lease = call.request == LeaseRequest::Renew && self.lessor.knows(call.lease);
+        let index = match renews_known_lease {
+            true if !cx.has_applied_current_term() => cx.core.last_index(),
+            true if cx.config.fast_lease_renewal => 0,
+            _ => cx.core.committed(),
         };
-        let index = index.max(self.unapplied_leases.revocation_index(lease, &self.core, self.applied.index));
-        let call = LeaseCall { ticket, lease, request, index, deadline: now + LEASE_CALL_WAIT, expired: false };
-        let waits = self.respond_to_lease_call(call, now);
-        self.lease_calls.extend(waits);
+        let index = index.max(self.unapplied.revocation_index(call.lease, &cx.core, cx.applied.index));
+        let deadline = cx.now + LEASE_CALL_WAIT;
+        self.respond_or_wait(cx, proposer, WaitingCall { call, index, deadline, awaits_revocation: false });
     }
 
     /// Responds to requests whose index is applied, and expires those that wait too long.
-    pub(super) fn respond_to_lease_calls(&mut self, now: Duration) {
-        self.resume_leases(now);
-        for call in std::mem::take(&mut self.lease_calls) {
-            let waits = self.respond_to_lease_call(call, now);
-            self.lease_calls.extend(waits);
+    pub fn check_waiting(&mut self, cx: &mut Context, proposer: &mut Proposer) {
+        self.handover.resume_if_safe(cx, &mut self.lessor);
+        for waiting in std::mem::take(&mut self.waiting) {
+            self.respond_or_wait(cx, proposer, waiting);
         }
     }
 
-    /// Returns the call if it has to wait.
-    fn respond_to_lease_call(&mut self, mut call: LeaseCall, now: Duration) -> Option<LeaseCall> {
-        if call.expired {
-            return Some(call);
+    /// Handles the requests that have waited until a quorum confirmed the leadership.
+    pub fn leadership_confirmed(&mut self, cx: &mut Context, proposer: &mut Proposer, reads: &mut Reads) {
+        for (call, _) in std::mem::take(&mut self.unconfirmed) {
+            self.handle(cx, proposer, reads, call);
         }
-        let is_paused = self.lease_handover.is_paused && call.request == LeaseRequest::Renew;
-        if call.index > self.applied.index || is_paused {
+    }
+
+    /// Expires requests that wait too long for the confirmation of the leadership, and asks for it again.
+    pub fn check_unconfirmed(&mut self, cx: &mut Context, reads: &mut Reads) {
+        let now = cx.now;
+        for (call, _) in self.unconfirmed.extract_if(.., |(_, deadline)| now >= *deadline) {
+            cx.fail(call.ticket, ClientError::NotPrimaryLessor);
+        }
+        if !self.unconfirmed.is_empty() {
+            reads.request_confirmation();
+        }
+    }
+
+    /// Takes the grants, revocations and checkpoints in a result of the applier.
+    pub fn applied(&mut self, cx: &mut Context, applied: &AppliedBatch) {
+        if applied.snapshot_installed {
+            self.lessor.reset(&applied.leases, cx.now);
+            if cx.is_leader() {
+                self.lessor.promote(cx.config.election, cx.now);
+            }
+        } else {
+            applied.leases.iter().for_each(|change| self.lessor.apply(*change, cx.now));
+            self.respond_to_revoked(cx, &applied.leases);
+        }
+    }
+
+    /// Proposes the revocation of expired leases, and the checkpoints that are due.
+    pub fn scan(&mut self, cx: &mut Context, proposer: &mut Proposer, reads: &mut Reads) {
+        if !self.lessor.is_primary() || !cx.is_current_leader() || cx.is_stopping() {
+            return;
+        }
+        if cx.leadership.needs_confirmation() {
+            return reads.request_confirmation();
+        }
+        if self.handover.is_paused() || cx.core.is_transferring() {
+            return;
+        }
+        let expired = self.lessor.expired(cx.now, cx.applied.index);
+        self.expired_count += expired.len() as u64;
+        let mut requests = Vec::with_capacity(expired.len());
+        for lease in expired.iter().copied() {
+            let id = cx.ids.next();
+            requests.push((id, requests::lease_revoke(id, lease, cx.applied.auth_revision)));
+        }
+        let due = self.lessor.due_checkpoints(cx.now);
+        if !due.is_empty() {
+            let id = cx.ids.next();
+            requests.push((id, requests::lease_checkpoint(id, &due)));
+        }
+        if proposer.propose_as_leader(cx, requests, ProposalKind::LeaseExpiry) {
+            let last_index = cx.core.last_index();
+            self.lessor.revoking(&expired, last_index);
+            if expired.len() == REVOKES_PER_SCAN {
+                self.unfinished_scan = Some((cx.now + NEXT_SCAN, last_index));
+            }
+        }
+    }
+
+    /// When [`Self::continue_scan`] has to be called.
+    pub fn next_wakeup(&self) -> Duration {
+        self.unfinished_scan.map_or(Duration::MAX, |(at, _)| at)
+    }
+
+    /// Scans again if the last scan has left expired leases, and its revocations are applied.
+    pub fn continue_scan(&mut self, cx: &mut Context, proposer: &mut Proposer, reads: &mut Reads) {
+        match self.unfinished_scan.take_if(|(at, _)| cx.now >= *at) {
+            Some((_, index)) if cx.applied.index >= index => self.scan(cx, proposer, reads),
+            Some((_, index)) if cx.is_leader() => self.unfinished_scan = Some((cx.now + NEXT_SCAN, index)),
+            _ => {}
+        }
+    }
+
+    /// See [`LeaseHandover::attach_times`].
+    pub fn attach_times(&mut self, cx: &Context, message: &mut Message) {
+        self.handover.attach_times(cx, &self.lessor, &mut self.unapplied, message);
+    }
+
+    /// See [`LeaseHandover::step_timeout_now`].
+    pub fn step_timeout_now(&mut self, cx: &mut Context, message: Message) -> bool {
+        self.handover.step_timeout_now(cx, message)
+    }
+
+    /// See [`LeaseHandover::cancel_if_failed`].
+    pub fn cancel_failed_handover(&self, cx: &mut Context) {
+        self.handover.cancel_if_failed(cx);
+    }
+
+    /// See [`LeaseHandover::take_over`].
+    pub fn take_over(&mut self, cx: &Context, extension: Duration) {
+        self.handover.take_over(cx, &mut self.lessor, extension);
+    }
+
+    /// Called when this member is no longer the leader. Redirects the waiting requests to the new one.
+    pub fn step_down(&mut self, cx: &mut Context) {
+        self.lessor.demote();
+        self.handover.step_down();
+        for ticket in self.drain() {
+            cx.reply(ticket, NodeResponse::NotLeader { leader: cx.leadership.leader() });
+        }
+    }
+
+    /// Removes all waiting requests, and returns their tickets.
+    pub fn drain(&mut self) -> Vec<Ticket> {
+        let waiting = self.waiting.drain(..).map(|waiting| waiting.call.ticket);
+        waiting.chain(self.unconfirmed.drain(..).map(|(call, _)| call.ticket)).collect()
+    }
+
+    pub fn waits_for_applied(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub fn expired_count(&self) -> u64 {
+        self.expired_count
+    }
+
+    pub fn lessor(&self) -> &Lessor {
+        &self.lessor
+    }
+
+    #[cfg(test)]
+    pub fn set_lessor(&mut self, lessor: Lessor) {
+        self.lessor = lessor;
+    }
+
+    fn respond_or_wait(&mut self, cx: &mut Context, proposer: &mut Proposer, waiting: WaitingCall) {
+        if waiting.awaits_revocation {
+            return self.waiting.push(waiting);
+        }
+        let call = waiting.call;
+        let is_paused = self.handover.is_paused() && call.request == LeaseRequest::Renew;
+        if waiting.index > cx.applied.index || is_paused {
             // A transfer may take one election timeout, and then fail.
-            let transfer = self.lease_handover.fence.map_or(Duration::ZERO, |_| 2 * self.config.election);
-            if now < call.deadline + transfer {
-                return Some(call);
+            let transfer_time = if self.handover.has_sent_times() { 2 * cx.config.election } else { Duration::ZERO };
+            if cx.now < waiting.deadline + transfer_time {
+                return self.waiting.push(waiting);
             }
-            match self.ttl_of_unapplied_lease(call) {
-                ttl_secs @ Some(_) => self.reply(call.ticket, NodeResponse::LeaseRenewed { ttl_secs }),
-                None => self.fail(call.ticket, ClientError::TimeoutWaitAppliedIndex),
-            }
-            return None;
+            return match self.ttl_of_unapplied_lease(cx, call) {
+                ttl_secs @ Some(_) => cx.reply(call.ticket, NodeResponse::LeaseRenewed { ttl_secs }),
+                None => cx.fail(call.ticket, ClientError::TimeoutWaitAppliedIndex),
+            };
         }
-        match call.request {
-            LeaseRequest::TimeLeft => {
-                let time = self.lessor.time_left(call.lease, now);
-                self.reply(call.ticket, NodeResponse::LeaseTimeLeft(time));
-            }
-            LeaseRequest::Renew => call.expired = !self.renew(call.ticket, call.lease, now),
+        let response = match call.request {
+            LeaseRequest::TimeLeft => Some(NodeResponse::LeaseTimeLeft(self.lessor.time_left(call.lease, cx.now))),
+            LeaseRequest::Renew => self.renew(cx, proposer, call.lease),
+        };
+        match response {
+            Some(response) => cx.reply(call.ticket, response),
+            None => self.waiting.push(WaitingCall { awaits_revocation: true, ..waiting }),
         }
-        call.expired.then_some(call)
     }
 
-    /// With a slow disk, this leader applies a grant long after a follower has answered it. The lease begins only then, so a
-    /// renewal before that has nothing to do.
-    fn ttl_of_unapplied_lease(&mut self, call: LeaseCall) -> Option<i64> {
-        let may_renew = self.is_current_leader() && !self.leadership_unconfirmed && self.lease_handover.fence.is_none();
+    /// If this leader's disk is slow, it applies a grant long after a follower has confirmed that grant to the client. The
+    /// lease only begins when the leader applies it, so an earlier renewal can succeed without changing anything.
+    fn ttl_of_unapplied_lease(&mut self, cx: &Context, call: LeaseCall) -> Option<i64> {
+        let may_renew =
+            cx.is_current_leader() && !cx.leadership.needs_confirmation() && !self.handover.has_sent_times();
         if call.request != LeaseRequest::Renew || !may_renew || self.lessor.knows(call.lease) {
             return None;
         }
-        let ttl_secs = self.unapplied_leases.granted_ttl(call.lease, &self.core, &self.applied)?;
+        let ttl_secs = self.unapplied.granted_ttl(call.lease, &cx.core, &cx.applied)?;
         Some(self.lessor.raised_ttl(ttl_secs))
     }
 
-    /// Returns false if the lease has expired and its revocation is pending.
-    fn renew(&mut self, ticket: Ticket, lease: i64, now: Duration) -> bool {
-        match self.lessor.renew(lease, now) {
+    /// Returns the response, or `None` if the lease has expired and its revocation is pending.
+    fn renew(&mut self, cx: &mut Context, proposer: &mut Proposer, lease: i64) -> Option<NodeResponse> {
+        match self.lessor.renew(lease, cx.now) {
             Ok(renewed) => {
                 if renewed.clear_checkpoint {
-                    let id = self.ids.next();
+                    let id = cx.ids.next();
                     let data = requests::lease_checkpoint(id, &[(lease, 0)]);
-                    self.propose_as_leader(vec![(id, data)], ProposalKind::LeaseExpiry, now);
+                    proposer.propose_as_leader(cx, vec![(id, data)], ProposalKind::LeaseExpiry);
                 }
-                self.reply(ticket, NodeResponse::LeaseRenewed { ttl_secs: Some(renewed.ttl_secs) });
+                Some(NodeResponse::LeaseRenewed { ttl_secs: Some(renewed.ttl_secs) })
             }
-            Err(RenewError::NotFound) => self.reply(ticket, NodeResponse::LeaseRenewed { ttl_secs: None }),
-            Err(RenewError::NotPrimary) => self.reply(ticket, NodeResponse::NotLeader { leader: self.leader }),
-            Err(RenewError::Expired) => return false,
+            Err(RenewError::NotFound) => Some(NodeResponse::LeaseRenewed { ttl_secs: None }),
+            Err(RenewError::NotPrimary) => Some(NodeResponse::NotLeader { leader: cx.leadership.leader() }),
+            Err(RenewError::Expired) => None,
         }
-        true
     }
 
-    /// Responds to renewals of expired leases that are now revoked.
-    pub(super) fn respond_to_revoked_lease_calls(&mut self, changes: &[LeaseChange]) {
-        if !self.lease_calls.iter().any(|call| call.expired) {
+    /// Responds to the renewals of expired leases that are now revoked.
+    fn respond_to_revoked(&mut self, cx: &mut Context, changes: &[LeaseChange]) {
+        if !self.waiting.iter().any(|waiting| waiting.awaits_revocation) {
             return;
         }
         for change in changes {
             let LeaseChange::Revoked { id } = *change else { continue };
-            let (revoked, rest): (Vec<_>, Vec<_>) =
-                std::mem::take(&mut self.lease_calls).into_iter().partition(|call| call.expired && call.lease == id);
-            self.lease_calls = rest;
-            revoked.iter().for_each(|call| self.reply(call.ticket, NodeResponse::LeaseRenewed { ttl_secs: None }));
-        }
-    }
-
-    /// Redirects the waiting requests to the new leader.
-    pub(super) fn leadership_lost(&mut self, now: Duration) {
-        for call in self.take_lease_calls() {
-            self.reply(call.ticket, NodeResponse::NotLeader { leader: self.leader });
-        }
-        self.expire_stale_alarm(now);
-    }
-
-    /// Records the current time. If the process was suspended, another leader may have been elected in the meantime.
-    /// Until a quorum confirms the leadership, this member neither renews nor revokes leases.
-    pub(super) fn note_time(&mut self, now: Duration) {
-        if now > self.now + self.config.heartbeat * PAUSE_HEARTBEATS && self.is_leader() {
-            self.leadership_unconfirmed = true;
-            self.reads.void_confirmation();
-            self.links.void_check();
-        }
-        self.now = now;
-    }
-
-    /// Called when a quorum has confirmed the leadership after a pause.
-    pub(super) fn leadership_confirmed(&mut self, now: Duration) {
-        self.leadership_unconfirmed = false;
-        for call in std::mem::take(&mut self.unconfirmed_calls) {
-            self.lease_call(call.ticket, call.lease, call.request, now);
-        }
-    }
-
-    /// Repeats the request for confirmation, and expires requests that wait for it too long.
-    pub(super) fn check_unconfirmed_calls(&mut self, now: Duration) {
-        let expired_calls: Vec<LeaseCall> =
-            self.unconfirmed_calls.extract_if(.., |call| now >= call.deadline).collect();
-        expired_calls.iter().for_each(|call| self.fail(call.ticket, ClientError::NotPrimaryLessor));
-        if !self.unconfirmed_calls.is_empty() {
-            self.reads.want_confirmation();
-        }
-    }
-
-    /// Removes and returns all waiting requests.
-    pub(super) fn take_lease_calls(&mut self) -> Vec<LeaseCall> {
-        let mut all = std::mem::take(&mut self.lease_calls);
-        all.append(&mut self.unconfirmed_calls);
-        all
-    }
-
-    pub(super) fn scan_leases(&mut self, now: Duration) {
-        if !self.lessor.is_primary() || !self.is_current_leader() || self.stopping.is_some() {
-            return;
-        }
-        if self.leadership_unconfirmed {
-            return self.reads.want_confirmation();
-        }
-        if self.lease_handover.is_paused || self.core.is_transferring() {
-            return;
-        }
-        let expired = self.lessor.expired(now, self.applied.index);
-        self.counters.leases_expired += expired.len() as u64;
-        let mut requests = Vec::with_capacity(expired.len());
-        for lease in expired.iter().copied() {
-            let id = self.ids.next();
-            requests.push((id, requests::lease_revoke(id, lease, self.applied.auth_revision)));
-        }
-        let due = self.lessor.due_checkpoints(now);
-        if !due.is_empty() {
-            let id = self.ids.next();
-            requests.push((id, requests::lease_checkpoint(id, &due)));
-        }
-        if self.propose_as_leader(requests, ProposalKind::LeaseExpiry, now) {
-            let last_index = self.core.last_index();
-            self.lessor.revoking(&expired, last_index);
-            if expired.len() == REVOKES_PER_SCAN {
-                self.timers.continue_lease_scan(now + NEXT_SCAN, last_index);
+            for waiting in self.waiting.extract_if(.., |waiting| waiting.awaits_revocation && waiting.call.lease == id)
+            {
+                cx.reply(waiting.call.ticket, NodeResponse::LeaseRenewed { ttl_secs: None });
             }
         }
     }

@@ -1,59 +1,83 @@
 //! The member as a state machine: takes events and the time, and returns actions.
 //!
-//! This module dispatches events. `proposals` writes requests and conf changes to the log; `ready` turns the output of
-//! raft into actions; `timers` handles everything periodic; `leader_tasks` contains the tasks of a leader (versions,
-//! compaction) and the publication of the member's name; `leases` handles lease requests; `early_elections` reacts to
-//! the end of the leader's process.
+//! [`Node`] consists of parts, each in its own module and with its own state. They share a [`Context`]. The node itself
+//! only decides which parts hear of an event, and in which order:
+//! - This module routes events, and stops the member.
+//! - `ready` routes the output of raft, and the results of the log writer and the applier.
+//! - `wake` routes the passing of time.
+//! - `status` collects the parts' figures.
 
+mod alarms;
 mod autopilot_steps;
 mod backlog;
+mod context;
 mod early_elections;
 mod health;
 mod leader_tasks;
+mod leadership;
 mod learner_limit;
 mod lease_handover;
 mod leases;
 mod link_checks;
+mod log_queue;
 mod pace;
+mod peers;
 mod proposals;
+mod publication;
 mod raft_core;
 mod read_index;
+mod reads;
 mod ready;
 #[cfg(test)]
 mod script;
 mod slow_disk;
+mod snapshot_throttle;
 mod snapshots;
+mod status;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod transfers;
+mod unapplied_entries;
 mod unapplied_leases;
 mod versions;
+mod wake;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use autopilot::comparison::Standing;
+use autopilot::{Autopilot, Inputs};
 use proto::errors::ClientError;
-use proto::etcdserverpb::Member;
 use proto::raftpb::{HardState, Message, MessageType};
 
-use self::leader_tasks::{Publication, Stopping, Transfer};
-use self::proposals::{PeerConnections, PendingConfChange, Proposals, UnappliedEntries, has_conf_change};
+use self::alarms::NoSpaceAlarm;
+use self::context::{Context, Phase};
+use self::early_elections::EarlyElections;
+use self::health::Health;
+use self::leadership::Leadership;
+use self::leases::{LeaseCall, LeaseRequest, Leases};
+use self::link_checks::LinkChecks;
+use self::log_queue::LogQueue;
+use self::peers::Peers;
+use self::proposals::{ConfChanges, Proposer, has_conf_change};
+use self::publication::Publication;
+pub use self::raft_core::InitialLog;
 use self::raft_core::RaftCore;
-use self::read_index::ReadIndexQueue;
-use self::ready::InFlightBatch;
-use self::snapshots::SnapshotThrottle;
+use self::reads::Reads;
+use self::slow_disk::SlowDisk;
+use self::snapshots::Snapshots;
+pub use self::status::Status;
 use self::timers::Timers;
+use self::transfers::Transfers;
 use self::versions::VersionDiscovery;
-use crate::action::{Action, LogBatch, NodeResponse, Role};
+use crate::action::{Action, LogBatch, NodeResponse};
 use crate::compactor::Compactor;
 use crate::config::Config;
 use crate::event::{AppliedBatch, Event, Now, Proposal, ProposalKind, Ticket};
 use crate::ids::RequestIds;
-use crate::lessor::Lessor;
 use crate::snapshot_receiver::ReceivedDbs;
-
-pub use self::raft_core::InitialLog;
 
 /// A member of a cluster. Its driver runs this loop:
 ///
@@ -64,134 +88,28 @@ pub use self::raft_core::InitialLog;
 /// while let Some(action) = node.next_action() { … }
 /// ```
 pub struct Node {
-    id: u64,
-    config: Config,
-    ids: Arc<RequestIds>,
-    claims: Arc<ReceivedDbs>,
-    /// The time of the last event.
-    now: Duration,
-    core: RaftCore,
-    actions: VecDeque<Action>,
-
-    /// The number of the last batch for the log writer.
-    seq: u64,
-    in_flight: VecDeque<InFlightBatch>,
-    in_flight_bytes: usize,
-    in_flight_entries: usize,
-    unapplied: UnappliedEntries,
-    /// A hard state that only advances the commit index. It is written with the next batch, or earlier if the applier
-    /// needs it.
-    deferred_hard_state: Option<HardState>,
-    /// Index, ticket and outcome of applied conf changes whose commit is not durable yet.
-    applied_changes: Vec<(u64, Ticket, Result<state::ApplyResponse, state::ApplyError>)>,
-    deferred_responses: Vec<Message>,
-    durable_commit: u64,
-
-    /// The last result of the applier.
-    applied: AppliedBatch,
-    members: Arc<Vec<Member>>,
-    snapshot_index: u64,
-    snapshots: SnapshotThrottle,
-    backlogs: BTreeMap<u64, backlog::Backlog>,
-
-    batch: Vec<(Proposal, Duration)>,
-    next_round: pace::NextRound,
-    proposals: Proposals,
-    reads: ReadIndexQueue,
-    lessor: Lessor,
-    /// Lease requests that wait until everything committed before them is applied.
-    lease_calls: Vec<leases::LeaseCall>,
-    unapplied_leases: unapplied_leases::UnappliedLeases,
-    lease_handover: lease_handover::LeaseHandover,
-    /// Whether a quorum has to confirm the leadership after a pause. `unconfirmed_calls` wait for it.
-    leadership_unconfirmed: bool,
-    unconfirmed_calls: Vec<leases::LeaseCall>,
-    compactor: Compactor,
-    peers: PeerConnections,
-    links: link_checks::Links,
-    transfers: Vec<Transfer>,
-    slow_disk: slow_disk::SlowDisk,
-    autopilot: autopilot::Autopilot,
-    /// When each member has last answered a heartbeat.
-    heard_at: BTreeMap<u64, Option<Duration>>,
-    /// What the comparisons of the members' lists say about this member's.
-    standing: autopilot::comparison::Standing,
-    impairment: health::Impairment,
-    /// For each member that has answered, whether it takes the limit of learners from the log.
-    reads_learner_limit: BTreeMap<u64, bool>,
-    /// The members that have connected again since the last comparison.
-    reconnected: BTreeSet<u64>,
-    /// Whether a member that takes it from its own flag has answered in the last comparison.
-    own_flag_member_answers: bool,
-    /// Conf changes that wait for the applier.
-    changes: Vec<PendingConfChange>,
-    /// The request for this member's own removal, once it is proposed.
-    own_removal: Option<Ticket>,
-    publication: Publication,
-    version_discovery: VersionDiscovery,
-    raising_no_space: Option<Duration>,
+    cx: Context,
     timers: Timers,
 
-    role: Role,
-    leader: u64,
-    had_leader: bool,
-    /// When the current leader became known.
-    leader_since: Duration,
-    /// Whether an entry of the current term is committed.
-    committed_in_term: bool,
-    /// When to campaign after the leader's process has ended.
-    turn: Option<early_elections::CampaignTurn>,
-    /// Whether this member has campaigned before the election timeout since there was last a leader.
-    campaigned_early: bool,
-    /// Whether this member is the only voter and was not elected since its start, so that it can campaign immediately.
-    starting: bool,
-    stopping: Option<Stopping>,
-    counters: Counters,
-}
+    // Requests of clients.
+    proposer: Proposer,
+    conf_changes: ConfChanges,
+    reads: Reads,
+    leases: Leases,
 
-/// Monotonic counters.
-#[derive(Clone, Copy, Debug, Default)]
-struct Counters {
-    proposals_failed: u64,
-    leader_changes: u64,
-    reads_slow: u64,
-    reads_failed: u64,
-    leases_expired: u64,
-}
+    // Who leads.
+    elections: EarlyElections,
+    transfers: Transfers,
+    slow_disk: SlowDisk,
+    link_checks: LinkChecks,
+    autopilot: Autopilot,
 
-/// The status of the member, for metrics and requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Status {
-    pub id: u64,
-    pub role: Role,
-    pub term: u64,
-    /// The last term whose election a leader has asked for.
-    pub handover_term: u64,
-    /// 0 = unknown.
-    pub leader: u64,
-    pub committed: u64,
-    pub applied: u64,
-    /// The last index in the log.
-    pub last_index: u64,
-    /// Pending proposals of this member.
-    pub proposals_pending: usize,
-    pub proposals_failed: u64,
-    /// The number of times a leader was found.
-    pub leader_changes: u64,
-    pub read_indexes_slow: u64,
-    pub read_indexes_failed: u64,
-    /// Leases that have expired while this member was leader. Each is counted once, unless its revocation was lost.
-    pub leases_expired: u64,
-    /// Index of the last recorded snapshot.
-    pub snapshot_index: u64,
-    /// Bytes of entries that are not yet durable.
-    pub unsynced_bytes: usize,
-    /// Bytes of the entries that the log in memory holds.
-    pub log_bytes: usize,
-    /// Whether its disk has hung for long, while the others have committed more.
-    pub is_left_behind: bool,
-    /// Whether all other members were last seen to run a release that announces bound proposals.
-    pub are_peers_current: bool,
+    // What the member does by itself.
+    snapshots: Snapshots,
+    compactor: Compactor,
+    versions: VersionDiscovery,
+    publication: Publication,
+    no_space_alarm: NoSpaceAlarm,
 }
 
 /// The initial state of a node, as read from the data directory.
@@ -211,161 +129,135 @@ pub struct NodeInit {
 }
 
 impl Node {
+    /// Fails if raft refuses the log or the configuration.
     pub fn new(start: NodeInit, now: Now) -> Result<Self, String> {
         let NodeInit { id, config, ids, claims, log, hard_state, applied, snapshot_index, seed } = start;
-        let timeout = config.request_timeout();
-        let core = RaftCore::new(id, &config, log, hard_state, applied.index, seed)?;
-        let checkpoints = config.lease_checkpoint.then_some(config.lease_checkpoint_interval);
-        let mut lessor = Lessor::new(checkpoints).with_ttl_min(config.lease_ttl_min_secs());
-        lessor.reset(&applied.leases, now.monotonic);
-        let mut node = Self {
+        let now = now.monotonic;
+        let cx = Context {
             id,
-            now: now.monotonic,
-            core,
-            actions: VecDeque::new(),
-            seq: 0,
-            in_flight: VecDeque::new(),
-            in_flight_bytes: 0,
-            in_flight_entries: 0,
-            unapplied: UnappliedEntries::default(),
-            deferred_hard_state: None,
-            applied_changes: Vec::new(),
-            deferred_responses: Vec::new(),
-            durable_commit: hard_state.commit,
-            members: applied.members.clone().unwrap_or_default(),
-            snapshot_index,
-            snapshots: SnapshotThrottle::default(),
-            backlogs: BTreeMap::new(),
-            batch: Vec::new(),
-            next_round: pace::NextRound::default(),
-            proposals: Proposals::new(timeout),
-            reads: ReadIndexQueue::new(timeout),
-            lessor,
-            lease_calls: Vec::new(),
-            unapplied_leases: unapplied_leases::UnappliedLeases::default(),
-            lease_handover: lease_handover::LeaseHandover::default(),
-            leadership_unconfirmed: false,
-            unconfirmed_calls: Vec::new(),
-            compactor: Compactor::new(config.auto_compaction, now.monotonic, applied.revision),
-            peers: PeerConnections::default(),
-            links: link_checks::Links::default(),
-            transfers: Vec::new(),
-            slow_disk: slow_disk::SlowDisk::default(),
-            autopilot: autopilot::Autopilot::default(),
-            heard_at: BTreeMap::new(),
-            standing: autopilot::comparison::Standing::default(),
-            impairment: health::Impairment::default(),
-            reads_learner_limit: BTreeMap::new(),
-            reconnected: BTreeSet::new(),
-            own_flag_member_answers: false,
-            changes: Vec::new(),
-            own_removal: None,
-            publication: Publication::default(),
-            version_discovery: VersionDiscovery::default(),
-            raising_no_space: None,
-            timers: Timers::new(&config, now.monotonic),
-            role: Role::Follower,
-            leader: 0,
-            had_leader: false,
-            leader_since: Duration::ZERO,
-            committed_in_term: false,
-            turn: None,
-            campaigned_early: false,
-            starting: true,
-            stopping: None,
-            counters: Counters::default(),
-            applied,
             ids,
-            claims,
+            now,
+            core: RaftCore::new(id, &config, log, hard_state, applied.index, seed)?,
+            actions: VecDeque::new(),
+            log: LogQueue::new(hard_state.commit, config.unsynced_bytes_max),
+            members: applied.members.clone().unwrap_or_default(),
+            peers: Peers::default(),
+            leadership: Leadership::new(),
+            health: Health::default(),
+            phase: Phase::Running,
+            applied,
             config,
         };
+        let mut node = Self {
+            timers: Timers::new(&cx.config, now),
+            proposer: Proposer::new(cx.config.request_timeout()),
+            conf_changes: ConfChanges::default(),
+            reads: Reads::new(cx.config.request_timeout()),
+            leases: Leases::new(&cx.config, &cx.applied.leases, now),
+            elections: EarlyElections::new(&cx.config, now),
+            transfers: Transfers::default(),
+            slow_disk: SlowDisk::default(),
+            link_checks: LinkChecks::default(),
+            autopilot: Autopilot::default(),
+            snapshots: Snapshots::new(snapshot_index, claims),
+            compactor: Compactor::new(cx.config.auto_compaction, now, cx.applied.revision),
+            versions: VersionDiscovery::default(),
+            publication: Publication::default(),
+            no_space_alarm: NoSpaceAlarm::default(),
+            cx,
+        };
         if hard_state.commit > 0 {
-            node.actions.push_back(Action::Durable { commit: hard_state.commit });
+            node.cx.emit(Action::Durable { commit: hard_state.commit });
         }
-        node.note_links_of_members();
-        node.campaign_if_alone();
+        node.cx.peers.set_members(id, &node.cx.members);
+        node.elections.campaign_if_alone(&mut node.cx);
         Ok(node)
     }
 
     /// Handles one event. Cheap: raft's output is only processed in [`Self::flush`].
     pub fn handle(&mut self, event: Event, now: Now) {
-        if self.has_ended() {
+        if self.cx.phase == Phase::Stopped {
             return;
         }
-        let at = now.monotonic;
-        self.note_time(at);
+        let now = now.monotonic;
+        self.set_time(now);
+        let (cx, proposer) = (&mut self.cx, &mut self.proposer);
         match event {
-            Event::Propose(Proposal { ticket, .. }) | Event::ReadIndex { ticket }
-                if self.impairment.refuses_requests() =>
-            {
-                self.fail(ticket, ClientError::Damaged);
+            Event::Propose(Proposal { ticket, .. }) | Event::ReadIndex { ticket } if cx.health.refuses_requests() => {
+                cx.fail(ticket, ClientError::Damaged);
             }
-            Event::Propose(proposal) => self.propose(proposal, at),
-            Event::ProposeConfChange(change) => self.propose_conf_change(change, at),
-            Event::CancelConfChange { ticket } => self.cancel_conf_change(ticket),
-            Event::ReadIndex { ticket } if self.stopping.is_some() => self.fail(ticket, ClientError::Stopped),
-            Event::ReadIndex { ticket } => self.reads.add(ticket),
+            Event::Propose(proposal) => proposer.propose(cx, proposal),
+            Event::ProposeConfChange(change) => self.conf_changes.propose(cx, proposer, &self.autopilot, change, now),
+            Event::CancelConfChange { ticket } => self.conf_changes.cancel(proposer, ticket),
+            Event::ReadIndex { ticket } => self.reads.add(cx, ticket),
             Event::Step(message) if message.msg_type == MessageType::MsgSnap as i32 => self.step_snapshot(*message),
             Event::Step(message) => self.step(*message),
             Event::Persisted(persisted) => self.persisted(persisted),
-            Event::Applied(applied) => self.applied(applied, at),
-            Event::DurableCommitNeeded { index } => self.require_durable(index),
-            Event::CommitPostponed => self.record_commit_index(),
-            Event::SnapshotSaved(record) => self.snapshot_saved(record),
-            Event::LeaseKeepAlive { ticket, lease } => self.lease_call(ticket, lease, leases::LeaseRequest::Renew, at),
-            Event::LeaseTimeToLive { ticket, lease } => {
-                self.lease_call(ticket, lease, leases::LeaseRequest::TimeLeft, at)
+            Event::Applied(applied) => self.applied(applied),
+            Event::DurableCommitNeeded { index } => cx.require_durable(index),
+            Event::CommitPostponed => cx.actions.push_back(cx.log.record_commit_index(now)),
+            Event::SnapshotSaved(record) => self.snapshots.saved(cx, record),
+            Event::LeaseKeepAlive { ticket, lease } => self.lease_call(ticket, lease, LeaseRequest::Renew),
+            Event::LeaseTimeToLive { ticket, lease } => self.lease_call(ticket, lease, LeaseRequest::TimeLeft),
+            Event::Leases { ticket } => cx.reply(ticket, NodeResponse::Leases(self.leases.lessor().by_time_left())),
+            Event::MoveLeader { ticket, target } => {
+                self.transfers.move_leader(cx, proposer, &mut self.autopilot, ticket, target);
             }
-            Event::Leases { ticket } => self.reply(ticket, NodeResponse::Leases(self.lessor.by_time_left())),
-            Event::MoveLeader { ticket, target } => self.move_leader(ticket, target, at),
-            Event::RaiseNoSpace => self.raise_no_space(at),
-            Event::RaiseCorrupt { member } => self.raise_corrupt(member, at),
+            Event::RaiseNoSpace => self.no_space_alarm.raise(cx, proposer),
+            Event::RaiseCorrupt { member } => alarms::raise_corrupt(cx, proposer, member),
             Event::RemovedFromCluster => {
-                self.confirm_own_removal();
+                self.conf_changes.confirm_own_removal(cx, proposer);
                 self.end(Action::Stopped { removed: true });
             }
-            Event::Unreachable { peer } => self.core.report_unreachable(peer),
-            Event::SnapshotReport { peer, failed } => self.snapshot_reported(peer, failed, at),
-            Event::LogRead { peer, entries } => self.log_read(peer, entries),
-            Event::PeerProcessEnded { peer } => self.peer_process_ended(peer, at),
-            Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected, at),
-            Event::PeerShortcuts { peer, are_agreed } => self.core.set_shortcuts(peer, are_agreed),
-            Event::PeerStream { peer, opened_by } => self.peer_stream(peer, opened_by, at),
-            Event::LinksChecked(reports) => self.links_checked(&reports, at),
-            Event::Versions(reports) => self.versions_reported(&reports, at),
-            Event::Autopilot(inputs) => self.autopilot_round(&inputs, at),
+            Event::Unreachable { peer } => cx.core.report_unreachable(peer),
+            Event::SnapshotReport { peer, failed } => self.snapshots.transfer_ended(cx, peer, failed),
+            Event::LogRead { peer, entries } => self.snapshots.log_read(cx, peer, entries),
+            Event::PeerProcessEnded { peer } => self.elections.peer_process_ended(cx, peer),
+            Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected),
+            Event::PeerShortcuts { peer, are_agreed } => cx.core.set_shortcuts(peer, are_agreed),
+            Event::PeerStream { peer, opened_by } => {
+                cx.peers.set_stream(peer, opened_by, now);
+                cx.peers.set_members(cx.id, &cx.members);
+            }
+            Event::LinksChecked(reports) => {
+                if let Some(target) = self.link_checks.finish(cx, &reports) {
+                    self.hand_over(target);
+                }
+            }
+            Event::Versions(reports) => self.versions_reported(&reports),
+            Event::Autopilot(inputs) => self.autopilot_round(&inputs),
             Event::Compared { standing, reads_learner_limit } => self.compared(standing, reads_learner_limit),
             Event::Stalled(is_stalled) => self.set_stalled(is_stalled),
             Event::StorageLost(is_lost) => self.set_storage_lost(is_lost),
-            Event::Fitness { is_fit, successors } => self.set_fitness(is_fit, &successors, at),
-            Event::BeginSegment => self.submit(LogBatch { begins_segment: true, ..LogBatch::default() }, Vec::new()),
-            Event::Stop => self.stop(at),
+            Event::Fitness { is_fit, successors } => self.set_fitness(is_fit, &successors),
+            Event::BeginSegment => cx.write_log(LogBatch { begins_segment: true, ..LogBatch::default() }),
+            Event::Stop => self.stop(),
         }
     }
 
     /// Creates the actions that follow from a batch of events.
     pub fn flush(&mut self, now: Now) {
-        if self.has_ended() {
+        if self.cx.phase == Phase::Stopped {
             return;
         }
-        self.note_time(now.monotonic);
+        self.set_time(now.monotonic);
         loop {
-            if self.proposals.held() > 0 && self.leader != 0 && !self.must_hold() {
-                self.propose_held();
+            if self.proposer.can_release_held(&self.cx) {
+                self.release_held_proposals();
             }
-            if self.proposals_due() <= self.now {
-                self.propose_batch();
+            if self.proposer.next_round_at(&self.cx) <= self.cx.now {
+                self.proposer.flush(&mut self.cx);
             }
-            self.ask_read_index(now.monotonic);
-            self.drain_ready(now.monotonic);
-            // A new leader may release held-back proposals or create its own. Reads may wait for a round that has just
-            // ended, and nothing says that another event follows soon.
-            if self.proposals_due().min(self.reads_due()) > self.now {
+            self.reads.begin_round_if_due(&mut self.cx);
+            self.drain_ready();
+            // Raft's output can make another round due: a new leader releases or creates proposals, and reads may have
+            // waited for a round that has just ended. The next event may be far away, so that round begins here.
+            if self.next_round_at() > self.cx.now {
                 break;
             }
         }
         self.advance_stop();
-        if let Some(damage) = self.core.damage() {
+        if let Some(damage) = self.cx.core.damage() {
             let failed = Action::Failed(damage.to_owned());
             self.end(failed);
         }
@@ -373,99 +265,184 @@ impl Node {
 
     /// The next action.
     pub fn next_action(&mut self) -> Option<Action> {
-        self.actions.pop_front()
+        self.cx.actions.pop_front()
     }
 
-    pub fn config(&self) -> &Config {
-        &self.config
-    }
-
-    /// The term of the entry at `index`; `None` if it is not in the in-memory log. For consistency checks in tests.
-    pub fn log_term(&self, index: u64) -> Option<u64> {
-        self.core.log_term(index)
-    }
-
-    /// The status of raft, including the progress of all members on a leader.
-    pub fn raft(&self) -> raft::Status {
-        self.core.raft_status()
-    }
-
-    pub fn status(&self) -> Status {
-        Status {
-            id: self.id,
-            role: self.role,
-            term: self.core.term(),
-            handover_term: self.core.handover_term(),
-            leader: self.leader,
-            committed: self.core.committed(),
-            applied: self.applied.index,
-            last_index: self.core.last_index(),
-            proposals_pending: self.proposals.pending() + self.batch.len(),
-            proposals_failed: self.counters.proposals_failed,
-            leader_changes: self.counters.leader_changes,
-            read_indexes_slow: self.counters.reads_slow,
-            read_indexes_failed: self.counters.reads_failed,
-            leases_expired: self.counters.leases_expired,
-            snapshot_index: self.snapshot_index,
-            unsynced_bytes: self.in_flight_bytes,
-            log_bytes: self.core.log_bytes(),
-            is_left_behind: self.slow_disk.is_left_behind,
-            are_peers_current: self.links.are_all_current,
-        }
-    }
-
-    fn reply(&mut self, ticket: Ticket, outcome: NodeResponse) {
-        self.actions.push_back(Action::Reply(ticket, outcome));
-    }
-
-    fn fail(&mut self, ticket: Ticket, error: ClientError) {
-        self.reply(ticket, NodeResponse::Failed(error));
-    }
-
-    fn is_leader(&self) -> bool {
-        self.role == Role::Leader
-    }
-
-    /// Passes a peer's message to raft. Drops messages for other members, and types that peers do not send. Also drops
-    /// appends if too many entries are waiting (the leader sends them again), and forwarded proposals if this member
-    /// is overloaded (these are lost). While a vote is being synced, it drops pre-votes: the response would follow that
-    /// vote, and let its receiver depose the member that has just won.
+    /// Passes a peer's message to raft, or to the part that does so.
     fn step(&mut self, message: Message) {
+        let (cx, proposer) = (&mut self.cx, &mut self.proposer);
         let Ok(kind) = MessageType::try_from(message.msg_type) else { return };
-        if message.from == 0 || message.from == self.id || message.to != self.id || self.impairment.has_lost_storage {
+        if message.from == 0 || message.from == cx.id || message.to != cx.id || cx.health.has_lost_storage {
             return;
         }
-        if kind == MessageType::MsgHeartbeatResp
-            && let Some(heard_at) = self.heard_at.get_mut(&message.from)
-        {
-            *heard_at = Some(self.now);
-        }
-        if kind == MessageType::MsgHeartbeat {
-            self.links.heartbeat_at = self.now;
-        }
-        let dropped = match kind {
-            MessageType::MsgApp => self.must_drop_appends(),
-            MessageType::MsgProp => self.is_overloaded(ProposalKind::Client),
-            MessageType::MsgPreVote => self.in_flight.iter().any(InFlightBatch::grants_vote),
+        let is_dropped = match kind {
+            // The leader sends dropped entries again.
+            MessageType::MsgApp => cx.log.must_drop_appends(proposer.waiting_size(), cx.core.committed()),
+            // Dropped proposals are lost.
+            MessageType::MsgProp => proposer.is_overloaded(cx, ProposalKind::Client),
+            // The response would be sent after the vote, and would let its receiver depose the member that has just won.
+            MessageType::MsgPreVote => cx.log.is_syncing_vote(),
             _ => false,
         };
-        if dropped {
+        if is_dropped {
             return;
         }
         match kind {
-            MessageType::MsgProp if has_conf_change(&message) => self.step_conf_change(message, self.now),
-            MessageType::MsgProp => {
-                self.next_round.bytes += message.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-                self.next_round.forwarded.push(message);
+            MessageType::MsgHeartbeat => {
+                cx.peers.note_heartbeat(cx.now);
+                cx.core.step_peer(message);
             }
+            MessageType::MsgHeartbeatResp => {
+                cx.peers.note_heartbeat_response(message.from, cx.now);
+                cx.core.step_peer(message);
+            }
+            MessageType::MsgProp if has_conf_change(&message) => {
+                self.conf_changes.step(cx, proposer, &self.autopilot, message);
+            }
+            MessageType::MsgProp => proposer.add_forwarded(message),
             MessageType::MsgTransferLeader => {
-                // raft takes no proposals during a transfer
-                self.propose_batch();
-                self.core.step_peer(message);
+                // Raft takes no proposals during a transfer.
+                proposer.flush(cx);
+                cx.core.step_peer(message);
             }
-            MessageType::MsgTimeoutNow => self.step_timeout_now(message),
-            MessageType::MsgAppResp => self.step_append_response(message),
-            _ => self.core.step_peer(message),
+            MessageType::MsgTimeoutNow => {
+                let campaigns = self.leases.step_timeout_now(cx, message);
+                if campaigns {
+                    // Unless it has passed on the times, the old leader renews leases until it learns of the election.
+                    self.elections.note_requested_campaign();
+                }
+            }
+            MessageType::MsgAppResp => self.snapshots.step_append_response(cx, message),
+            _ => cx.core.step_peer(message),
         }
+    }
+
+    fn step_snapshot(&mut self, message: Message) {
+        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
+        let index = metadata.map_or(0, |metadata| metadata.index);
+        self.step(message);
+        self.snapshots.received(&self.cx, index);
+    }
+
+    fn lease_call(&mut self, ticket: Ticket, lease: i64, request: LeaseRequest) {
+        self.leases.handle(&mut self.cx, &mut self.proposer, &mut self.reads, LeaseCall { ticket, lease, request });
+    }
+
+    fn peer_activity(&mut self, peer: u64, connected: bool) {
+        self.cx.peers.connections.set(peer, connected, self.cx.now);
+        if connected {
+            self.conf_changes.learner_limit.peer_connected(peer);
+        }
+        self.elections.advance_first_election(&mut self.cx);
+    }
+
+    fn autopilot_round(&mut self, inputs: &Inputs) {
+        let has_requests = self.conf_changes.has_waiting() || !self.transfers.is_empty();
+        if let Some(step) = autopilot_steps::decide(&self.cx, &mut self.autopilot, inputs, has_requests) {
+            autopilot_steps::take(&mut self.cx, &mut self.proposer, step);
+        }
+    }
+
+    /// Takes the result of comparing this member with the others. An outvoted leader does not hand over, because its own
+    /// list of members can't tell who is able to lead. The majority elects a leader by their list.
+    fn compared(&mut self, standing: Standing, reads_learner_limit: Vec<(u64, bool)>) {
+        self.conf_changes.learner_limit.compared(&self.cx.members, reads_learner_limit);
+        self.cx.health.standing = standing;
+        self.cx.core.set_barred(self.cx.health.is_barred());
+    }
+
+    fn set_stalled(&mut self, is_stalled: bool) {
+        self.cx.health.is_stalled = is_stalled;
+        if is_stalled {
+            self.fail_requests_as_damaged();
+        }
+    }
+
+    fn set_storage_lost(&mut self, is_lost: bool) {
+        self.cx.health.has_lost_storage = is_lost;
+        self.cx.core.set_barred(self.cx.health.is_barred());
+        if is_lost {
+            self.cx.core.forget_leader();
+            self.fail_requests_as_damaged();
+        }
+    }
+
+    /// Like a timeout, this error leaves open whether a write takes effect.
+    fn fail_requests_as_damaged(&mut self) {
+        self.proposer.flush(&mut self.cx);
+        for ticket in self.reads.drain().into_iter().chain(self.proposer.drain()) {
+            self.cx.fail(ticket, ClientError::Damaged);
+        }
+    }
+
+    fn set_fitness(&mut self, is_fit: bool, successors: &[u64]) {
+        self.cx.health.is_unfit = !is_fit;
+        if is_fit || !self.cx.is_current_leader() || !self.transfers.is_empty() || self.cx.is_stopping() {
+            return;
+        }
+        if let Some(target) = health::healthy_successor(&self.cx, &self.autopilot, successors) {
+            tracing::warn!("{:x} hands leadership to {target:x}: its own data is damaged, or differs", self.cx.id);
+            self.hand_over(target);
+        }
+    }
+
+    /// Transfers the leadership because of a fault of this member or its links. No request waits for the result.
+    fn hand_over(&mut self, target: u64) {
+        self.autopilot.note_handover(self.cx.now);
+        self.proposer.flush_and_transfer(&mut self.cx, target);
+    }
+
+    fn release_held_proposals(&mut self) {
+        self.proposer.release_held(&mut self.cx, |cx, proposer, change, arrived| {
+            self.conf_changes.propose(cx, proposer, &self.autopilot, change, arrived);
+        });
+    }
+
+    fn publish_if_due(&mut self) {
+        self.publication.propose_if_due(&mut self.cx, &mut self.proposer, &mut self.versions);
+    }
+
+    /// When the next round of proposals or of reads should begin.
+    fn next_round_at(&self) -> Duration {
+        self.proposer.next_round_at(&self.cx).min(self.reads.next_round_at(&self.cx))
+    }
+
+    /// Begins a clean shutdown: the member transfers the leadership, and then syncs its log.
+    fn stop(&mut self) {
+        if self.cx.is_stopping() {
+            return;
+        }
+        self.cx.phase = Phase::HandingOver;
+        tracing::info!("server has stopped; stopping cluster version's monitor");
+        self.transfers.start_for_stop(&mut self.cx, &mut self.proposer, &self.autopilot);
+    }
+
+    /// Continues the shutdown if its last step is complete.
+    fn advance_stop(&mut self) {
+        let cx = &mut self.cx;
+        match cx.phase {
+            Phase::HandingOver if !self.transfers.delays_stop() && !self.conf_changes.delays_stop(cx.id) => {
+                let action = cx.log.sync_for_stop(cx.core.hard_state(), cx.now);
+                cx.emit(action);
+                cx.phase = Phase::Syncing { seq: cx.log.last_seq() };
+            }
+            Phase::Syncing { seq } if cx.log.is_confirmed(seq) => self.end(Action::Stopped { removed: false }),
+            _ => {}
+        }
+    }
+
+    /// Fails all waiting requests, and then emits the last action.
+    fn end(&mut self, last: Action) {
+        if self.cx.phase == Phase::Stopped {
+            return;
+        }
+        self.cx.phase = Phase::Stopped;
+        let mut waiting = self.reads.drain();
+        waiting.extend(self.proposer.drain());
+        waiting.extend(self.leases.drain());
+        waiting.extend(self.conf_changes.drain());
+        waiting.extend(self.transfers.drain());
+        waiting.into_iter().for_each(|ticket| self.cx.fail(ticket, ClientError::Stopped));
+        self.cx.emit(last);
     }
 }

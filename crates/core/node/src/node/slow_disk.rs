@@ -1,15 +1,16 @@
 //! What a member does while the syncs of its own log are slow, or hang.
 //!
-//! A member of etcd stands still during a sync. So its own sync never uses up its election timeout, and a leader whose disk
-//! hangs is replaced. This member keeps working during a sync, and reaches both results by the rules here.
+//! A member of etcd blocks during a sync. So its own sync never uses up its election timeout, and a leader whose disk
+//! hangs is replaced. This member keeps working during a sync, and needs the rules here to get the same two results.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use autopilot::Autopilot;
 use bytes::Bytes;
 use proto::peer::Program;
 
-use super::Node;
+use super::context::Context;
 
 /// See [`super::Status::is_left_behind`].
 const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
@@ -17,21 +18,21 @@ const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
 const QUICK_FACTOR: u32 = 5;
 /// A handover needs this many quick probes in a row. One may also be quick because a stall of all disks has just ended.
 const QUICK_PROBES_MIN: u32 = 2;
-/// A handover may take as long as so many probes: the successor syncs the last entries, and then its own vote.
+/// A handover may take as long as this many probes: the successor syncs the last entries, and then its own vote.
 const HANDOVER_PROBES: u32 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct SlowDisk {
-    /// See [`super::Status::is_left_behind`].
-    pub is_left_behind: bool,
-    /// When the log writer last confirmed a batch. Its current sync has not begun earlier.
+    is_left_behind: bool,
+    /// When the log writer last confirmed a batch. Its current sync began after that.
     confirmed_at: Duration,
     /// When a batch was last seen to wait long for the disk, and how long it had waited.
     last_long_delay: Option<(Duration, Duration)>,
     handover: Option<Handover>,
     /// The latest probe during the current sync.
     probe: Option<Probe>,
-    /// A sync that only has a probe is not examined. Otherwise an idle cluster with slow disks would write probes for ever.
+    /// While the log ends with this probe, no new series of probes begins. Otherwise the sync of each probe would cause
+    /// the next one, and an idle cluster with slow disks would write probes forever.
     last_probe_index: u64,
 }
 
@@ -44,7 +45,7 @@ struct Probe {
     quick_before: u32,
 }
 
-/// A transfer of the leadership that may take longer than the election timeout, after which raft gives it up.
+/// A transfer of the leadership that may take longer than the election timeout, after which raft aborts it.
 #[derive(Clone, Copy, Debug)]
 struct Handover {
     target: u64,
@@ -53,113 +54,113 @@ struct Handover {
 }
 
 impl SlowDisk {
-    pub fn note_confirmation(&mut self, now: Duration) {
-        (self.confirmed_at, self.probe) = (now, None);
-    }
-}
-
-impl Node {
-    /// How long the oldest unconfirmed batch has been waiting for the disk, also behind earlier syncs.
-    pub(super) fn disk_delay(&self, now: Duration) -> Duration {
-        self.in_flight.front().map_or(Duration::ZERO, |batch| now.saturating_sub(batch.since()))
+    /// Called when the log writer has confirmed a batch.
+    pub fn note_sync(&mut self, now: Duration) {
+        self.confirmed_at = now;
+        self.probe = None;
     }
 
-    /// How long the current sync has taken so far.
-    fn sync_time(&self, now: Duration) -> Duration {
-        self.disk_delay(now).min(now.saturating_sub(self.slow_disk.confirmed_at))
+    /// See [`super::Status::is_left_behind`].
+    pub fn is_left_behind(&self) -> bool {
+        self.is_left_behind
     }
 
-    /// Whether the time until the next campaign stands still.
-    pub(super) fn waits_for_slow_sync(&self, now: Duration) -> bool {
-        self.sync_time(now) >= self.config.heartbeat
+    /// Whether the current sync takes so long that this member postpones its next campaign.
+    pub fn is_sync_slow(&self, cx: &Context) -> bool {
+        self.sync_time(cx) >= cx.config.heartbeat
     }
 
-    /// Advances raft's clock by one heartbeat interval.
-    pub(super) fn tick(&mut self, now: Duration) {
-        if self.core.is_leader() {
-            self.excuse_syncing_voters(now);
-            self.core.tick();
-            self.prolong_handover(now);
-        } else if !self.waits_for_slow_sync(now) {
-            self.core.tick();
+    /// Advances raft's clock by one heartbeat interval, unless this member is no leader and waits for a slow sync.
+    pub fn tick_raft(&mut self, cx: &mut Context) {
+        if cx.core.is_leader() {
+            self.count_syncing_voters_as_active(cx);
+            cx.core.tick();
+            self.prolong_handover(cx);
+        } else if !self.is_sync_slow(cx) {
+            cx.core.tick();
         }
     }
 
-    /// New proposals would leave the successor with a shorter log than its voters have.
-    fn prolong_handover(&mut self, now: Duration) {
-        self.slow_disk.handover.take_if(|handover| now >= handover.deadline || handover.term != self.core.term());
-        if let Some(handover) =
-            self.slow_disk.handover.filter(|_| self.core.is_leader() && !self.core.is_transferring())
-        {
-            self.core.transfer_leader(handover.target);
+    /// Returns the member to which the caller must hand the leadership, if any.
+    ///
+    /// A leader hands over if its sync has taken an election timeout, and the others commit new entries much faster. These
+    /// commits also show that they can elect a successor without this member, whose vote would wait for its disk.
+    pub fn check(&mut self, cx: &mut Context, autopilot: &Autopilot, has_transfers: bool) -> Option<u64> {
+        let is_behind = cx.core.committed() > cx.core.last_durable_index();
+        self.is_left_behind = is_behind && cx.disk_delay() > LEFT_BEHIND_AFTER;
+        let sync_time = self.sync_time(cx);
+        let is_leaving = cx.core.is_transferring() || has_transfers || cx.is_stopping();
+        if sync_time < cx.config.election || !cx.is_current_leader() || is_leaving {
+            self.probe = None;
+            return None;
+        }
+        match self.probe {
+            None if cx.core.last_index() == self.last_probe_index => {}
+            None => self.send_probe(cx, 0),
+            Some(probe) if cx.core.committed() < probe.index => {}
+            Some(probe) if (cx.now - probe.sent_at) * QUICK_FACTOR > sync_time => self.send_probe(cx, 0),
+            Some(probe) if probe.quick_before + 1 < QUICK_PROBES_MIN => self.send_probe(cx, probe.quick_before + 1),
+            Some(probe) => return self.plan_handover(cx, autopilot, probe),
+        }
+        None
+    }
+
+    /// How long the current sync has taken so far.
+    fn sync_time(&self, cx: &Context) -> Duration {
+        cx.disk_delay().min(cx.now.saturating_sub(self.confirmed_at))
+    }
+
+    /// Restarts a transfer that raft has aborted, until the handover's own deadline. Otherwise raft would accept new
+    /// proposals, and the successor's log would be shorter than those of its voters.
+    fn prolong_handover(&mut self, cx: &mut Context) {
+        self.handover.take_if(|handover| cx.now >= handover.deadline || handover.term != cx.core.term());
+        if let Some(handover) = self.handover.filter(|_| cx.core.is_leader() && !cx.core.is_transferring()) {
+            cx.core.transfer_leader(handover.target);
         }
     }
 
     /// Members of etcd answer no heartbeats during their syncs. If this leader's own disk has been slow lately, theirs may be
     /// too. So a silent one counts for the quorum check, until its silence exceeds this leader's delay by a request timeout.
     /// Leases then wait for a real confirmation of the leadership.
-    fn excuse_syncing_voters(&mut self, now: Duration) {
-        let (silence_min, margin) = (self.config.election / 2, self.config.request_timeout());
-        if self.disk_delay(now) >= silence_min {
-            self.slow_disk.last_long_delay = Some((now, self.disk_delay(now)));
+    fn count_syncing_voters_as_active(&mut self, cx: &mut Context) {
+        let (silence_min, margin) = (cx.config.election / 2, cx.config.request_timeout());
+        if cx.disk_delay() >= silence_min {
+            self.last_long_delay = Some((cx.now, cx.disk_delay()));
         }
-        let Some((_, delay)) = self.slow_disk.last_long_delay.filter(|(at, _)| now < *at + margin) else { return };
-        let is_excused = |id: &u64| {
-            self.program_of(*id) != Some(Program::Current)
-                && (silence_min..delay + margin).contains(&self.silence_of(*id, now))
+        let Some((_, delay)) = self.last_long_delay.filter(|(at, _)| cx.now < *at + margin) else { return };
+        let may_be_syncing = |id: &u64| {
+            let silence = cx.peers.silence_of(*id, cx.leadership.leader_since(), cx.now);
+            cx.peers.program_of(*id) != Some(Program::Current) && (silence_min..delay + margin).contains(&silence)
         };
-        for id in Vec::from_iter(self.other_voters().filter(is_excused)) {
-            self.core.report_active(id);
-            self.leadership_unconfirmed = true;
+        for id in Vec::from_iter(cx.other_voters().filter(may_be_syncing)) {
+            cx.core.report_active(id);
+            cx.leadership.require_confirmation();
         }
     }
 
-    /// Hands over if this leader's sync has taken an election timeout, and the others commit new entries much faster. These
-    /// commits also show that they can elect a successor without this member, whose vote would wait for its disk.
-    pub(super) fn check_slow_disk(&mut self, now: Duration) {
-        let is_behind = self.core.committed() > self.core.last_durable_index();
-        self.slow_disk.is_left_behind = is_behind && self.disk_delay(now) > LEFT_BEHIND_AFTER;
-        let sync_time = self.sync_time(now);
-        let is_leaving = self.core.is_transferring() || !self.transfers.is_empty() || self.stopping.is_some();
-        if sync_time < self.config.election || !self.is_current_leader() || is_leaving {
-            self.slow_disk.probe = None;
-            return;
-        }
-        match self.slow_disk.probe {
-            None if self.core.last_index() == self.slow_disk.last_probe_index => {}
-            None => self.send_probe(0, now),
-            Some(probe) if self.core.committed() < probe.index => {}
-            Some(probe) if (now - probe.sent_at) * QUICK_FACTOR > sync_time => self.send_probe(0, now),
-            Some(probe) if probe.quick_before + 1 < QUICK_PROBES_MIN => self.send_probe(probe.quick_before + 1, now),
-            Some(probe) => self.hand_over_for_disk(probe, now),
-        }
-    }
-
-    fn send_probe(&mut self, quick_before: u32, now: Duration) {
+    fn send_probe(&mut self, cx: &mut Context, quick_before: u32) {
         // If raft refuses it, the next check sends it.
-        if self.core.propose(vec![Bytes::new()]).is_ok() {
-            let index = self.core.last_index();
-            self.slow_disk.probe = Some(Probe { index, sent_at: now, quick_before });
-            self.slow_disk.last_probe_index = index;
+        if cx.core.propose(vec![Bytes::new()]).is_ok() {
+            let index = cx.core.last_index();
+            self.probe = Some(Probe { index, sent_at: cx.now, quick_before });
+            self.last_probe_index = index;
         }
     }
 
     /// Of the voters that have the probe, chooses the one with the highest priority, and then the most complete log.
-    fn hand_over_for_disk(&mut self, probe: Probe, now: Duration) {
-        let quick = self.other_voters().filter(|id| self.core.matched_by(*id) >= Some(probe.index));
-        let rank = |id: &u64| (self.autopilot.priority(*id), self.core.matched_by(*id), Reverse(*id));
-        let Some(target) = quick.max_by_key(rank) else { return };
+    fn plan_handover(&mut self, cx: &Context, autopilot: &Autopilot, probe: Probe) -> Option<u64> {
+        let quick = cx.other_voters().filter(|id| cx.core.matched_by(*id) >= Some(probe.index));
+        let target = quick.max_by_key(|id| (autopilot.priority(*id), cx.core.matched_by(*id), Reverse(*id)))?;
         tracing::warn!(
             "{:x} hands leadership to {target:x}: its own disk has not answered for {} ms",
-            self.id,
-            self.sync_time(now).as_millis()
+            cx.id,
+            self.sync_time(cx).as_millis()
         );
         // If the transfer fails, the probes begin again.
-        (self.slow_disk.probe, self.slow_disk.last_probe_index) = (None, 0);
-        let deadline = now + HANDOVER_PROBES * (now - probe.sent_at);
-        self.slow_disk.handover = Some(Handover { target, term: self.core.term(), deadline });
-        self.autopilot.note_handover(now);
-        self.propose_batch();
-        self.core.transfer_leader(target);
+        self.probe = None;
+        self.last_probe_index = 0;
+        let deadline = cx.now + HANDOVER_PROBES * (cx.now - probe.sent_at);
+        self.handover = Some(Handover { target, term: cx.core.term(), deadline });
+        Some(target)
     }
 }

@@ -1,181 +1,122 @@
-//! Limits how often snapshots are sent to peers.
-//!
-//! Raft requests another snapshot as soon as the last one is reported, successful or not. A peer that cannot install
-//! it, or whose log hangs afterwards, would be sent the whole database at the rate of heartbeats. So the delay before
-//! each further snapshot to the same peer grows. While raft waits for a snapshot, it sends the peer nothing else.
+//! Snapshots: those that the applier saves, those that arrive from the leader, and those that this leader sends.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
 
-use proto::raftpb::Message;
+use proto::raftpb::{Entry, Message, Snapshot};
 
-use super::Node;
-use crate::action::Action;
+use super::backlog::Backlogs;
+use super::context::Context;
+use super::snapshot_throttle::SnapshotThrottle;
+use crate::action::{Action, ApplyBatch, LogBatch, SnapshotRecord};
+use crate::snapshot_receiver::ReceivedDbs;
 
-/// The delay between the first snapshot to a peer and the next one. Doubles each time.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// The delay is reset after this time without a snapshot.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
-
-#[derive(Debug, Default)]
-struct PeerSnapshots {
-    /// Whether a snapshot is being sent.
-    under_way: bool,
-    /// When the last snapshot ended, and the number of consecutive ones.
-    ended: Duration,
-    in_a_row: u32,
-    /// A snapshot that raft has requested too early.
-    held: Option<Message>,
+pub(super) struct Snapshots {
+    /// The index of the last snapshot that is recorded in the log.
+    last_index: u64,
+    received_dbs: Arc<ReceivedDbs>,
+    throttle: SnapshotThrottle,
+    backlogs: Backlogs,
 }
 
-impl PeerSnapshots {
-    fn next_allowed_at(&self) -> Duration {
-        let pause = PAUSE.saturating_mul(1 << self.in_a_row.saturating_sub(1).min(10)).min(PAUSE_MAX);
-        if self.in_a_row == 0 { Duration::ZERO } else { self.ended + pause }
+impl Snapshots {
+    pub fn new(last_index: u64, received_dbs: Arc<ReceivedDbs>) -> Self {
+        Self { last_index, received_dbs, throttle: SnapshotThrottle::default(), backlogs: Backlogs::default() }
     }
-}
 
-/// The peers to which this leader has sent snapshots.
-#[derive(Debug, Default)]
-pub(super) struct SnapshotThrottle {
-    peers: BTreeMap<u64, PeerSnapshots>,
-}
+    pub fn last_index(&self) -> u64 {
+        self.last_index
+    }
 
-impl SnapshotThrottle {
-    /// Takes a snapshot message from raft. Returns it if it may be sent now.
-    pub fn request(&mut self, message: Message, now: Duration) -> Option<Message> {
-        let peer = self.peers.entry(message.to).or_default();
-        if now >= peer.ended + FORGOTTEN_AFTER && !peer.under_way {
-            peer.in_a_row = 0;
+    /// Records in the log that the applier has saved a snapshot.
+    pub fn saved(&mut self, cx: &mut Context, record: SnapshotRecord) {
+        self.last_index = self.last_index.max(record.index);
+        cx.write_log(LogBatch { snapshot_record: Some(record), sync: true, ..LogBatch::default() });
+        // Backlogs keep segments on disk, and there is about one snapshot for each segment. If only the timer started a
+        // purge, a burst of writes could fill the disk first.
+        if let needed @ Some(_) = self.first_needed_index(cx) {
+            cx.emit(Action::Purge { needed });
         }
-        if now < peer.next_allowed_at() {
-            peer.held = Some(message);
-            return None;
-        }
-        peer.under_way = true;
-        peer.held = None;
-        Some(message)
     }
 
-    /// Records the end of sending a snapshot.
-    pub fn ended(&mut self, peer: u64, now: Duration) {
-        let peer = self.peers.entry(peer).or_default();
-        peer.under_way = false;
-        peer.ended = now;
-        peer.in_a_row = peer.in_a_row.saturating_add(1);
+    /// Called after the leader's snapshot with this index has arrived. Its database is already on disk, and is no longer
+    /// needed unless raft has accepted the snapshot.
+    pub fn received(&self, cx: &Context, index: u64) {
+        self.received_dbs.settle(index, cx.core.has_taken_snapshot(index));
     }
 
-    /// Delayed snapshots that may now be sent and that the peer still waits for.
-    pub fn due(&mut self, now: Duration, mut waits: impl FnMut(u64) -> bool) -> Vec<Message> {
-        let mut due = Vec::new();
-        for (id, peer) in &mut self.peers {
-            if now < peer.next_allowed_at() {
-                continue;
-            }
-            if let Some(message) = peer.held.take().filter(|_| waits(*id)) {
-                peer.under_way = true;
-                due.push(message);
-            }
-        }
-        due
+    /// Passes the leader's snapshot to raft's storage and to the applier, once the log has made it durable.
+    pub fn install(&mut self, cx: &mut Context, snapshot: Arc<Snapshot>) {
+        failpoint::hit!("raftBeforeApplySnap");
+        cx.core.install_snapshot(&snapshot);
+        failpoint::hit!("raftAfterApplySnap");
+        self.last_index = cx.core.snapshot_index();
+        cx.emit(Action::Apply(ApplyBatch { snapshot: Some(snapshot), entries: Vec::new() }));
     }
 
-    /// Called when this member is no longer leader.
-    pub fn clear(&mut self) {
-        self.peers.clear();
-    }
-}
-
-impl Node {
-    /// Steps a snapshot from the leader, whose database is already in place. If raft ignores the snapshot, the
-    /// database is no longer needed.
-    pub(super) fn step_snapshot(&mut self, message: Message) {
-        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-        let index = metadata.map_or(0, |metadata| metadata.index);
-        self.step(message);
-        self.claims.settle(index, self.core.has_taken_snapshot(index));
+    /// Called when the applier has installed the leader's snapshot.
+    pub fn installed(&self, index: u64) {
+        self.received_dbs.installed(index);
     }
 
-    pub(super) fn send_snapshot(&mut self, message: Message) {
-        if !self.send_backlog(message.to)
-            && let Some(message) = self.snapshots.request(message, self.now)
+    /// Takes raft's request to send a snapshot. The peer may get its backlog instead, or get the snapshot later.
+    pub fn send(&mut self, cx: &mut Context, message: Message) {
+        if !self.backlogs.send_instead_of_snapshot(cx, message.to)
+            && let Some(message) = self.throttle.request(message, cx.now)
         {
-            self.begin_transfer(message);
+            self.begin_transfer(cx, message);
         }
     }
 
-    fn begin_transfer(&mut self, message: Message) {
-        self.begin_backlog(&message);
-        self.actions.push_back(Action::SendSnapshot(Box::new(message)));
-    }
-
-    pub(super) fn snapshot_reported(&mut self, peer: u64, failed: bool, now: Duration) {
-        self.snapshots.ended(peer, now);
-        self.core.report_snapshot(peer, failed);
+    pub fn transfer_ended(&mut self, cx: &mut Context, peer: u64, failed: bool) {
+        self.throttle.ended(peer, cx.now);
+        cx.core.report_snapshot(peer, failed);
         if failed {
-            self.backlogs.remove(&peer);
+            self.backlogs.remove(peer);
         } else {
-            self.begin_catch_up(peer);
+            self.backlogs.begin_catch_up(cx, peer);
         }
     }
 
-    pub(super) fn check_snapshots(&mut self, now: Duration) {
-        self.check_backlogs();
-        for message in self.snapshots.due(now, |peer| self.core.needs_snapshot(peer)) {
-            self.begin_transfer(message);
+    /// Advances the backlogs, and sends the delayed snapshots that are due.
+    pub fn check(&mut self, cx: &mut Context) {
+        self.backlogs.check(cx);
+        for message in self.throttle.due(cx.now, |peer| cx.core.needs_snapshot(peer)) {
+            self.begin_transfer(cx, message);
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SEC: Duration = Duration::from_secs(1);
-
-    fn to(peer: u64) -> Message {
-        Message { to: peer, ..Message::default() }
+    /// Called when this member is no longer the leader.
+    pub fn step_down(&mut self) {
+        self.throttle.clear();
+        self.backlogs.clear();
     }
 
-    /// A peer that refuses every snapshot, or immediately requests another one, for two minutes.
-    #[test]
-    fn pauses_grow() {
-        let mut snapshots = SnapshotThrottle::default();
-        let mut sent = Vec::new();
-        for second in 0..120 {
-            let now = SEC * second;
-            for message in snapshots.request(to(2), now).into_iter().chain(snapshots.due(now, |_| true)) {
-                assert_eq!(message.to, 2);
-                sent.push(second);
-                snapshots.ended(2, now);
-            }
-        }
-        assert_eq!(sent, [0, 1, 3, 7, 15, 25, 35, 45, 55, 65, 75, 85, 95, 105, 115]);
-        assert!(snapshots.request(to(3), SEC * 120).is_some(), "other peers are not delayed");
-        assert!(snapshots.request(to(2), SEC * 300).is_some(), "the delay is reset after a while");
+    /// See [`Backlogs::log_read`].
+    pub fn log_read(&mut self, cx: &mut Context, peer: u64, entries: Vec<Entry>) {
+        self.backlogs.log_read(cx, peer, entries);
     }
 
-    #[test]
-    fn one_that_is_no_longer_wanted_does_not_go() {
-        let mut snapshots = SnapshotThrottle::default();
-        assert!(snapshots.request(to(2), SEC).is_some());
-        snapshots.ended(2, SEC * 50);
-        assert!(snapshots.request(to(2), SEC * 50).is_none());
-        assert!(snapshots.due(SEC * 51, |_| false).is_empty());
-        assert!(snapshots.due(SEC * 52, |_| true).is_empty());
+    /// See [`Backlogs::step_append_response`].
+    pub fn step_append_response(&mut self, cx: &mut Context, response: Message) {
+        self.backlogs.step_append_response(cx, response);
     }
 
-    #[test]
-    fn the_pauses_begin_again_after_a_minute_without_a_snapshot() {
-        for (idle_secs, pause_secs) in [(59, 4), (60, 1)] {
-            let mut snapshots = SnapshotThrottle::default();
-            (0..2).for_each(|_| snapshots.ended(2, SEC * 100));
-            let now = SEC * (100 + idle_secs);
-            assert!(snapshots.request(to(2), now).is_some());
-            snapshots.ended(2, now);
-            assert!(snapshots.request(to(2), now).is_none());
-            assert_eq!((0..20).find(|secs| !snapshots.due(now + SEC * *secs, |_| true).is_empty()), Some(pause_secs));
-        }
+    pub fn end_backlogs(&mut self, cx: &mut Context, reason: &str) {
+        self.backlogs.end_all(cx, reason);
+    }
+
+    /// The first entry that has to stay on disk for a backlog.
+    pub fn first_needed_index(&self, cx: &Context) -> Option<u64> {
+        self.backlogs.first_needed_index(cx)
+    }
+
+    #[cfg(test)]
+    pub fn has_backlogs(&self) -> bool {
+        !self.backlogs.is_empty()
+    }
+
+    fn begin_transfer(&mut self, cx: &mut Context, message: Message) {
+        self.backlogs.begin(&message, cx.now);
+        cx.emit(Action::SendSnapshot(Box::new(message)));
     }
 }

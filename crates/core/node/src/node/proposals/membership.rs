@@ -8,44 +8,12 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::Member;
 use proto::raftpb::{ConfChange, ConfChangeType};
 
+use crate::node::peers::PeerConnections;
+
 /// For requests on this member, a peer counts as connected after this time.
 pub(in crate::node) const CONNECTED_FOR: Duration = Duration::from_secs(5);
 /// A learner can be promoted if it has this percentage of the leader's log.
 const LEARNER_READY_PERCENT: u64 = 90;
-
-/// The connected peers, with the time of their connection.
-#[derive(Debug, Default)]
-pub(in crate::node) struct PeerConnections {
-    connected_since: BTreeMap<u64, Duration>,
-}
-
-impl PeerConnections {
-    pub fn set(&mut self, peer: u64, connected: bool, now: Duration) {
-        if connected {
-            self.connected_since.entry(peer).or_insert(now);
-        } else {
-            self.connected_since.remove(&peer);
-        }
-    }
-
-    pub fn connected_since(&self, peer: u64, moment: Duration) -> bool {
-        self.connected_since.get(&peer).is_some_and(|since| *since <= moment)
-    }
-
-    /// The number of connected peers.
-    pub fn active(&self) -> usize {
-        self.connected_since.len()
-    }
-
-    pub fn is_active(&self, peer: u64) -> bool {
-        self.connected_since.contains_key(&peer)
-    }
-
-    /// The peer in `of` with the longest connection.
-    pub fn longest_connected(&self, of: impl Iterator<Item = u64>) -> Option<u64> {
-        of.filter_map(|peer| Some((*self.connected_since.get(&peer)?, peer))).min().map(|(_, peer)| peer)
-    }
-}
 
 /// The input of the checks.
 pub(in crate::node) struct ReconfigRules<'a> {

@@ -15,9 +15,8 @@ use proto::raftpb::{ConfChange, Message};
 
 use crate::event::{Proposal, Ticket};
 
-pub(in crate::node) use conf_changes::{PendingConfChange, has_conf_change};
-pub(in crate::node) use membership::PeerConnections;
-pub(in crate::node) use proposer::UnappliedEntries;
+pub(in crate::node) use conf_changes::{ConfChanges, has_conf_change};
+pub(in crate::node) use proposer::Proposer;
 
 /// A proposal that was sent.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +31,7 @@ struct SentProposal {
 
 /// A request that waits for a leader.
 #[derive(Debug)]
-pub(in crate::node) enum HeldRequest {
+enum HeldRequest {
     Request(Proposal),
     Change(ConfChange),
     /// The proposals of another member.
@@ -59,14 +58,14 @@ impl HeldRequest {
 
 /// A proposal that waits for a leader.
 #[derive(Debug)]
-pub(in crate::node) struct HeldProposal {
+struct HeldProposal {
     pub request: HeldRequest,
     pub started: Duration,
 }
 
 /// An expired proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::node) struct ExpiredProposal {
+struct ExpiredProposal {
     pub ticket: Ticket,
     pub started: Duration,
     /// Whether it was never sent.
@@ -74,7 +73,7 @@ pub(in crate::node) struct ExpiredProposal {
 }
 
 #[derive(Debug)]
-pub(in crate::node) struct Proposals {
+struct Proposals {
     timeout: Duration,
     /// Appended by this member as leader, in order of index and time.
     appended: VecDeque<SentProposal>,

@@ -21,6 +21,7 @@ use self::text::{batch_text, entries_text, message_text};
 use super::*;
 use crate::action::{ApplyBatch, LogBatch};
 use crate::event::{AppliedConfChange, LeaseChange, Persisted, VersionReport};
+use crate::lessor::Lessor;
 
 #[test]
 fn scripts() {
@@ -96,7 +97,7 @@ impl ScriptRunner {
         let now = Now { monotonic: Duration::ZERO, unix_millis: 0 };
         let mut node = Node::new(start, now).expect("a sound start");
         // Leases of one second keep the scripts short.
-        node.lessor = Lessor::new(None);
+        node.leases.set_lessor(Lessor::new(None));
         Self { node, now: Duration::ZERO, batches: VecDeque::new(), commit, to_apply: VecDeque::new(), applied }
     }
 
@@ -104,8 +105,9 @@ impl ScriptRunner {
     fn add_learner(&self, ticket: u64) -> String {
         let change_type = ConfChangeType::ConfChangeAddLearnerNode as i32;
         let change = ConfChange { id: ticket, change_type, node_id: 9, context: r#"{"id":9}"#.into() };
-        match self.node.check_further_learner(&change) {
-            Ok(()) => format!("{}\n", String::from_utf8_lossy(&self.node.with_learner_limit(change).context)),
+        let limit = &self.node.conf_changes.learner_limit;
+        match limit.check(&self.node.cx, &change) {
+            Ok(()) => format!("{}\n", String::from_utf8_lossy(&limit.add_to(&self.node.cx, change).context)),
             Err(error) => format!("{error:?}\n"),
         }
     }
@@ -264,13 +266,13 @@ impl ScriptRunner {
         }
         for entry in batches.into_iter().flat_map(|batch| batch.entries) {
             (applied.index, applied.term) = (entry.index, entry.term);
-            applied.tickets.extend(ticket_of(&entry).filter(|id| self.node.ids.is_own(*id)));
+            applied.tickets.extend(ticket_of(&entry).filter(|id| self.node.cx.ids.is_own(*id)));
             if entry.entry_type == EntryType::EntryConfChange as i32 {
                 let change: ConfChange = prost::Message::decode(entry.data).expect("a conf change");
                 applied.conf_changes.push(AppliedConfChange {
                     index: entry.index,
                     ticket: change.id,
-                    removed_self: change.node_id == self.node.id,
+                    removed_self: change.node_id == self.node.cx.id,
                     change: Some(change),
                     outcome: Ok(state::ApplyResponse::Done),
                 });
@@ -320,7 +322,7 @@ impl ScriptRunner {
             ..Default::default()
         };
         let msg_type = MessageType::MsgProp as i32;
-        let (from, to) = (case.parsed("from").unwrap_or(2), self.node.id);
+        let (from, to) = (case.parsed("from").unwrap_or(2), self.node.cx.id);
         self.handle(Event::Step(Box::new(Message { msg_type, from, to, entries: vec![entry], ..Message::default() })));
     }
 
@@ -348,7 +350,7 @@ impl ScriptRunner {
         self.handle(Event::Step(Box::new(Message {
             msg_type,
             from: case.parsed("from").unwrap_or(2),
-            to: self.node.id,
+            to: self.node.cx.id,
             term,
             index,
             entries,
@@ -368,7 +370,7 @@ impl ScriptRunner {
         self.handle(Event::Step(Box::new(Message {
             msg_type: MessageType::MsgSnap as i32,
             from: number("from"),
-            to: self.node.id,
+            to: self.node.cx.id,
             term: number("term"),
             snapshot: Some(Box::new(Snapshot { metadata: Some(metadata), ..Snapshot::default() })),
             ..Message::default()

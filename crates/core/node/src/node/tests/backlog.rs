@@ -36,7 +36,7 @@ fn after_transfer(writes: usize) -> Cluster {
     assert_eq!(cluster.wait_for(1000, |cluster| snapshots(cluster) == 1), Some(1000));
     cluster.write_many(writes);
     cluster.wait(TRANSFER_MILLIS);
-    assert_eq!(cluster.node.first_of_backlogs(), Some(25));
+    assert_eq!(cluster.first_needed_index(), Some(25));
     cluster.peer_logs.insert(3, 25);
     cluster.event(Event::SnapshotReport { peer: 3, failed: false });
     cluster
@@ -50,12 +50,12 @@ fn the_entries_come_from_disk_one_part_at_a_time_until_memory_has_the_rest() {
     assert_eq!(reads(&cluster), [LogRead { peer: 3, first: 25, applied: (55, 2), bytes }]);
     for last in [35, 45] {
         serve(&mut cluster, 10);
-        assert_eq!((cluster.peer_logs[&3], cluster.node.first_of_backlogs()), (last, Some(last)));
+        assert_eq!((cluster.peer_logs[&3], cluster.first_needed_index()), (last, Some(last)));
     }
     serve(&mut cluster, 8);
     assert_eq!(Vec::from_iter(reads(&cluster).iter().map(|read| read.first)), [25, 35, 45]);
     assert_eq!((cluster.peer_logs[&3], snapshots(&cluster)), (55, 1));
-    let end = cluster.wait_for(10_000, |cluster| cluster.node.first_of_backlogs().is_none());
+    let end = cluster.wait_for(10_000, |cluster| cluster.first_needed_index().is_none());
     assert_eq!(end, Some(4000 + 2 * TRANSFER_MILLIS), "the installation may still hold the member up");
 }
 
@@ -69,7 +69,7 @@ fn a_backlog_stays_until_half_of_the_entries_in_memory_are_a_margin() {
         cluster.lagging = vec![3];
         cluster.write_many(lag);
         cluster.wait(2 * TRANSFER_MILLIS);
-        assert_eq!(cluster.node.first_of_backlogs().is_some(), is_kept, "a lag of {lag}");
+        assert_eq!(cluster.first_needed_index().is_some(), is_kept, "a lag of {lag}");
     }
 }
 
@@ -163,7 +163,7 @@ fn the_backlog_of_a_removed_member_ends() {
     cluster.wait(1000);
     cluster.change(ConfChangeType::ConfChangeRemoveNode, 3, "");
     cluster.wait(100);
-    assert!(cluster.node.backlogs.is_empty());
+    assert!(!cluster.node.snapshots.has_backlogs());
 }
 
 #[test]

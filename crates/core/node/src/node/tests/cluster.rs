@@ -112,7 +112,7 @@ impl Cluster {
 
     pub fn elect(&mut self) {
         self.leader = None;
-        self.node.core.campaign();
+        self.node.cx.core.campaign();
         self.settle();
         assert_eq!(self.node.status().role, Role::Leader);
     }
@@ -132,6 +132,11 @@ impl Cluster {
         }
     }
 
+    /// The first entry that the node keeps on disk for a backlog.
+    pub fn first_needed_index(&self) -> Option<u64> {
+        self.node.snapshots.first_needed_index(&self.node.cx)
+    }
+
     pub fn moment(&self) -> Now {
         Now { monotonic: Duration::from_millis(self.now), unix_millis: self.now }
     }
@@ -148,7 +153,13 @@ impl Cluster {
 
     /// A message of the current term.
     pub fn message(&self, kind: MessageType, from: u64) -> Message {
-        Message { msg_type: kind as i32, from, to: self.node.id, term: self.node.status().term, ..Message::default() }
+        Message {
+            msg_type: kind as i32,
+            from,
+            to: self.node.cx.id,
+            term: self.node.status().term,
+            ..Message::default()
+        }
     }
 
     pub fn step(&mut self, message: Message) {
@@ -157,14 +168,14 @@ impl Cluster {
 
     /// Makes a request with a new ticket.
     pub fn request(&mut self, event: impl FnOnce(Ticket) -> Event) -> Ticket {
-        let ticket = self.node.ids.next();
+        let ticket = self.node.cx.ids.next();
         self.event(event(ticket));
         ticket
     }
 
     /// A proposal of this size, which has no effect on the state.
     pub fn proposal(&self, kind: ProposalKind, bytes: usize) -> Proposal {
-        Proposal { ticket: self.node.ids.next(), data: vec![0; bytes].into(), kind }
+        Proposal { ticket: self.node.cx.ids.next(), data: vec![0; bytes].into(), kind }
     }
 
     pub fn propose(&mut self, kind: ProposalKind, bytes: usize) -> Ticket {
@@ -401,7 +412,7 @@ impl Cluster {
                     index: entry.index,
                     ticket: change.id,
                     removed_self: change.change_type() == ConfChangeType::ConfChangeRemoveNode
-                        && change.node_id == self.node.id,
+                        && change.node_id == self.node.cx.id,
                     change: Some(change),
                     outcome: Ok(state::ApplyResponse::Done),
                 });

@@ -147,7 +147,7 @@ fn the_time_goes_to_the_v2_tree_twice_a_second_if_all_members_can_take_it() {
         cluster.set_state(|state| (state.cluster_version, state.v2_ttl_keys) = (Some(version), has_ttl_keys));
         cluster.wait(1400);
         let syncs = cluster.log[5..].iter().map(|entry| V2Request::decode(entry.data.clone()).unwrap());
-        let syncs = syncs.inspect(|sync| assert!(sync.method == "SYNC" && cluster.node.ids.is_own(sync.id)));
+        let syncs = syncs.inspect(|sync| assert!(sync.method == "SYNC" && cluster.node.cx.ids.is_own(sync.id)));
         assert_eq!(Vec::from_iter(syncs.map(|sync| sync.time)), expected);
     }
 }

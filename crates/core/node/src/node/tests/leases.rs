@@ -42,7 +42,13 @@ fn revocations(cluster: &Cluster) -> Vec<(u64, i64)> {
 }
 
 fn millis_left(cluster: &Cluster) -> Vec<(i64, u128)> {
-    cluster.node.lessor.times_left(cluster.moment().monotonic).map(|(id, left)| (id, left.as_millis())).collect()
+    cluster
+        .node
+        .leases
+        .lessor()
+        .times_left(cluster.moment().monotonic)
+        .map(|(id, left)| (id, left.as_millis()))
+        .collect()
 }
 
 #[test]

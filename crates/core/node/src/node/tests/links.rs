@@ -107,7 +107,7 @@ fn a_leader_hands_over_only_on_a_fresh_result_and_to_a_member_that_keeps_up() {
             |cluster| {
                 cluster.suspend(400);
                 cluster.wait(600);
-                assert!(!cluster.node.leadership_unconfirmed);
+                assert!(!cluster.node.cx.leadership.needs_confirmation());
             },
             None,
         ),
@@ -147,7 +147,7 @@ fn a_candidate_that_lacks_committed_entries_gets_no_transfer() {
     cluster.wait(500);
     let check = checks(&cluster).remove(0);
     answer(&mut cluster, check, &[1, 3]);
-    assert!(!cluster.node.core.is_transferring());
+    assert!(!cluster.node.cx.core.is_transferring());
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn a_handover_follows_two_quick_probes_and_lasts_longer_if_they_took_long() {
         cluster.append_millis = append_millis;
         assert_eq!(cluster.wait_for(9000, |cluster| cluster.successor() == Some(2)), Some(begin));
         assert_eq!(probe_times(&cluster), probes);
-        assert_eq!(cluster.wait_for(9000, |cluster| !cluster.node.core.is_transferring()), Some(end));
+        assert_eq!(cluster.wait_for(9000, |cluster| !cluster.node.cx.core.is_transferring()), Some(end));
         assert_eq!(probe_times(&cluster).last(), Some(&end), "the probes begin again");
     }
 }

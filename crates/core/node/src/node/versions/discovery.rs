@@ -9,7 +9,8 @@ use state::Version;
 
 use crate::action::Action;
 use crate::event::VersionReport;
-use crate::node::{Node, versions};
+use crate::node::context::Context;
+use crate::node::versions;
 use crate::requests;
 
 /// Interval between requests while a member does not respond.
@@ -34,37 +35,29 @@ impl VersionDiscovery {
         self.lowest = reported.chain([own]).map(Version::minor_line).min();
         self.complete = versions::lowest_version(own_id, own, members, reports).is_some();
     }
-}
-
-impl Node {
-    /// The cluster version, if it is meaningful: 3.0 is set if a member does not respond.
-    fn known_cluster_version(&self) -> Option<Version> {
-        self.applied.cluster_version.filter(|version| *version > Version::V3_0)
-    }
 
     /// The version that determines the format of proposals.
-    pub(in crate::node) fn proposal_version(&self) -> Version {
-        let own = self.config.compat.minor_line();
-        self.known_cluster_version().or(self.version_discovery.lowest).unwrap_or(own)
+    pub fn proposal_version(&self, cx: &Context) -> Version {
+        known_cluster_version(cx).or(self.lowest).unwrap_or(cx.config.compat.minor_line())
     }
 
-    /// Whether [`Self::proposal_version`] is reliable. Otherwise requests the members' versions.
-    pub(in crate::node) fn knows_proposal_version(&mut self, now: Duration) -> bool {
-        let alone = self.members.iter().all(|member| member.id == self.id);
-        let own_decides = alone || requests::in_v2_form(self.config.compat);
-        let waits_for_members =
-            self.version_discovery.lowest.is_none() || now < self.leader_since + SILENT_MEMBER_TIMEOUT;
-        if own_decides
-            || self.known_cluster_version().is_some()
-            || self.version_discovery.complete
-            || !waits_for_members
-        {
+    /// Returns whether [`Self::proposal_version`] is reliable. If it is not, asks the members for their versions.
+    pub fn ensure_known(&mut self, cx: &mut Context) -> bool {
+        let is_alone = cx.members.iter().all(|member| member.id == cx.id);
+        let own_decides = is_alone || requests::in_v2_form(cx.config.compat);
+        let waits_for_members = self.lowest.is_none() || cx.now < cx.leadership.leader_since() + SILENT_MEMBER_TIMEOUT;
+        if own_decides || known_cluster_version(cx).is_some() || self.complete || !waits_for_members {
             return true;
         }
-        if self.version_discovery.requested_at.is_none_or(|requested_at| now >= requested_at + RETRY_INTERVAL) {
-            self.version_discovery.requested_at = Some(now);
-            self.actions.push_back(Action::FetchVersions);
+        if self.requested_at.is_none_or(|requested_at| cx.now >= requested_at + RETRY_INTERVAL) {
+            self.requested_at = Some(cx.now);
+            cx.emit(Action::FetchVersions);
         }
         false
     }
+}
+
+/// The cluster version, if it is meaningful: 3.0 is set if a member does not respond.
+fn known_cluster_version(cx: &Context) -> Option<Version> {
+    cx.applied.cluster_version.filter(|version| *version > Version::V3_0)
 }
