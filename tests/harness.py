@@ -127,6 +127,12 @@ def firewall(*words: Word) -> None:
     output(attempt(FAULT_TOOLS / "firewall", *words))
 
 
+def compile_fault_tool(name: str, folder: Path, *flags: str) -> Path:
+    """Compiles tests/faults/NAME.c into the folder. Its header describes its use."""
+    output(attempt("cc", "-Wall", "-Wextra", "-Werror", "-pthread", *flags, "-o", folder / name, FAULT_TOOLS / f"{name}.c"))
+    return folder / name
+
+
 def copy_checkout(folder: Path) -> None:
     """Updates a copy of the source. It keeps its own build, and the times of unchanged files."""
     folder.mkdir(parents=True, exist_ok=True)
@@ -168,12 +174,16 @@ class Server:
         client_scheme: str = "http",
         peer_scheme: str = "http",
         variables: Mapping[str, str] | None = None,
+        wrapper: Sequence[Word] = (),
     ) -> None:
-        """Starts it. If a flag is repeated, the last value applies. With an empty `cluster` it has no `--initial-cluster`."""
+        """Starts it. If a flag is repeated, the last value applies. With an empty `cluster` it has no `--initial-cluster`.
+
+        `wrapper` is a command that replaces itself with the rest of its arguments.
+        """
         self.name, self.dir, self.log = name, Path(directory) / name, Path(directory) / f"{name}.log"
         self.client, self.peer = f"{client_scheme}://127.0.0.1:{client_port}", f"{peer_scheme}://127.0.0.1:{peer_port}"
         self.variables = variables or {key: value for key, value in os.environ.items() if not key.startswith("ETCD")}
-        self.words = [str(program), "--name", name, "--data-dir", str(self.dir)]
+        self.words = [*map(str, wrapper), str(program), "--name", name, "--data-dir", str(self.dir)]
         self.words += ["--listen-client-urls", self.client, "--advertise-client-urls", self.client]
         self.words += ["--listen-peer-urls", self.peer, "--initial-advertise-peer-urls", self.peer]
         self.words += ["--initial-cluster", cluster or f"{name}={self.peer}"] if cluster != "" else []
@@ -276,11 +286,19 @@ class Cluster(ExitStack):
     def initial_cluster(self, members: Iterable[int]) -> str:
         return ",".join(f"m{member}={self.peer_url(member)}" for member in members)
 
-    def add(self, member: int, program: Word, *flags: Word, among: Iterable[int], variables: Mapping[str, str] | None = None) -> Server:
+    def add(
+        self,
+        member: int,
+        program: Word,
+        *flags: Word,
+        among: Iterable[int],
+        variables: Mapping[str, str] | None = None,
+        wrapper: Sequence[Word] = (),
+    ) -> Server:
         """Starts a member. `among` is its --initial-cluster."""
         server = Server(
             program, f"m{member}", self.folder, self.port(member), self.port(member, 1), "--bcrypt-cost=4", *flags,
-            cluster=self.initial_cluster(among), client_scheme=self.scheme, peer_scheme=self.scheme, variables=variables,
+            cluster=self.initial_cluster(among), client_scheme=self.scheme, peer_scheme=self.scheme, variables=variables, wrapper=wrapper,
         )
         self.callback(server.kill)
         self.servers[member] = server

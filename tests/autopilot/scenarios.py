@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 
 from cluster import Cluster, expect, fetch
-from harness import Failed, eventually
+from harness import Failed, compile_fault_tool, eventually
 
 Scenario = Callable[[Cluster], None]
 SCENARIOS: list[Scenario] = []
@@ -37,11 +37,11 @@ def slow_disk_outranks_priority(c: Cluster) -> None:
         eventually(f"{name} leads", lambda: c.leader() == name, 300)
         c.measured(f"{name} leads after", time.monotonic() - began, secs_max)
 
+    slow_disk = compile_fault_tool("slow-disk", c.folder)
     # m2 has no flag, and starts last, so that m1 needs no hand-over to lead.
     for member, flags in [(1, ["--leader-priority=5"]), (3, ["--leader-priority=0"]), (2, [])]:
         delay(member, 10)
-        shim, file = str(c.folder.parent / "shim.so"), str(c.folder / f"sync{member}")
-        server = c.launch(member, *flags, among=[1, 2, 3], LD_PRELOAD=shim, DRILL_SYNC=file)
+        server = c.add(member, c.ours / "etcd", *flags, among=[1, 2, 3], wrapper=[slow_disk, c.folder / f"sync{member}"])
         if member != 1:
             server.ready()
     with c.writing():

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import Cluster
-from faults import certify, fault, put, repeating
+from faults import certify, fault, on_slow_disk, put, repeating
 from harness import check, cpu_seconds, encoded, eventually, retry, stat_fields
 
 
@@ -155,7 +155,7 @@ def leader_lacks_cpu_time(c: Cluster) -> None:
 @fault
 def logins_wait_for_the_disk(c: Cluster) -> None:
     millis = c.folder / "millis"
-    c.start(size=1, before={1: f"export LD_PRELOAD={c.folder.parent}/shim.so DRILL_SYNC={millis}"})
+    c.start(size=1, before={1: on_slow_disk(c)})
     for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
         c.ctl(*words)
     c.ctl_flags = ["--user=root:pw", "--dial-timeout=1s"]

@@ -35,9 +35,12 @@ class Cluster(harness.Cluster):
         return [1]
 
     def launch(self, member: int, *flags: Word, size: int = 3, programs: Path | None = None, before: str = "") -> Server:
-        """`before` is a shell command that runs first, in a mount namespace. The group ID lets a firewall select the member."""
+        """`before` is a shell command that runs first, in a mount namespace. It may set `wrapper` to a command that runs the member.
+
+        The group ID lets a firewall select the member.
+        """
         script = self.folder / f"m{member}.sh"
-        command = f"exec setpriv --regid {self.port(member)} --clear-groups '{programs or self.ours}/etcd' \"$@\""
+        command = f"exec $wrapper setpriv --regid {self.port(member)} --clear-groups '{programs or self.ours}/etcd' \"$@\""
         lines = ["#!/usr/bin/env -S unshare -m /bin/sh -e", before, command]
         # A file can't be run while another thread's new process has inherited it open for writing.
         subprocess.run(["sh", "-c", 'cat >"$0" && chmod +x "$0"', script], input="\n".join(lines), text=True, check=True)

@@ -4,7 +4,7 @@ import json
 import socket
 
 from cluster import Cluster
-from faults import fault, put, repeating, with_shim
+from faults import fault, put, repeating, with_slow_disk
 from harness import check, encoded, eventually, output
 
 
@@ -26,7 +26,7 @@ def leadership_moves_around_a_broken_link(c: Cluster) -> None:
 
 @fault
 def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_SYNC")
+    millis = with_slow_disk(c)
     body = json.dumps({"create_request": {"key": encoded("quiet")}})
     head = f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nGrpc-Metadata-Hasleader: true\r\nContent-Length: {len(body)}\r\n\r\n"
     with socket.create_connection(("127.0.0.1", c.port(3)), timeout=120) as connection, connection.makefile() as lines:

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import Cluster
-from harness import Failed, check, encoded, eventually, fetch, output
+from harness import Failed, check, compile_fault_tool, encoded, eventually, fetch, output
 
 Fault = Callable[[Cluster], None]
 FAULTS: list[Fault] = []
@@ -65,9 +65,14 @@ def fill(c: Cluster, key: Callable[[int], str], megabytes: int) -> None:
             eventually("the file grows", partial(lambda least: file_bytes(c) > least, (number - 4) * len(VALUE)))
 
 
-def with_shim(c: Cluster, variable: str) -> Path:
-    """Starts the cluster. The result is the file in which m3 finds the milliseconds for this variable."""
-    c.start(before={3: f"export LD_PRELOAD={c.folder.parent}/shim.so {variable}={c.folder}/millis"})
+def on_slow_disk(c: Cluster, options: str = "") -> str:
+    """A value for `before`. The member's syncs then pause for the milliseconds in the cluster's file `millis`."""
+    return f"wrapper='{compile_fault_tool('slow-disk', c.folder)} {c.folder}/millis {options}'"
+
+
+def with_slow_disk(c: Cluster, options: str = "") -> Path:
+    """Starts the cluster. The result is the file for the milliseconds that the syncs of m3 pause."""
+    c.start(before={3: on_slow_disk(c, options)})
     return c.folder / "millis"
 
 
@@ -240,7 +245,7 @@ def member_behind(c: Cluster) -> None:
 
 @fault
 def disk_slow(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_SYNC")
+    millis = with_slow_disk(c)
     millis.write_text("200")
     with repeating(lambda: put(c)):
         c.expect("disk-slow", "m3 is slow")
@@ -249,7 +254,7 @@ def disk_slow(c: Cluster) -> None:
 
 @fault
 def disk_hangs(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_SYNC")
+    millis = with_slow_disk(c)
     millis.write_text("1000000")
     check("m3: " in c.ctl("member", "can-stop", "m2", status=1), "an idle disk that hangs counts as ready")
     c.expect("disk-slow", "m3 hangs")
@@ -274,7 +279,8 @@ def disk_full(c: Cluster) -> None:
 
 @fault
 def clock_wrong(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_CLOCK")
+    library, millis = compile_fault_tool("wrong-clock", c.folder, "-shared", "-fPIC"), c.folder / "millis"
+    c.start(before={3: f"export LD_PRELOAD={library} WRONG_CLOCK_FILE={millis}"})
     millis.write_text("-30000")
     c.expect("clock", "m3 differs It is 30 s behind")
     millis.unlink()

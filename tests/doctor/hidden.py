@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import Cluster, Finding
-from faults import certify, fault, put, with_shim
+from faults import certify, fault, on_slow_disk, put, with_slow_disk
 from harness import Failed, check, encoded, eventually, fetch, output, retry
 
 
@@ -128,8 +128,7 @@ def learner_with_a_hanging_disk_is_not_promoted(c: Cluster) -> None:
     c.start(size=1)
     millis = c.folder / "millis"
     c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}")
-    shim = f"export LD_PRELOAD={c.folder.parent}/shim.so DRILL_SYNC={millis}"
-    c.launch(2, "--initial-cluster-state=existing", size=2, before=shim).ready()
+    c.launch(2, "--initial-cluster-state=existing", size=2, before=on_slow_disk(c)).ready()
     promotion = c.expect("learner", "m2")
     millis.write_text("1000000")
     findings = c.doctor(1)
@@ -141,7 +140,7 @@ def learner_with_a_hanging_disk_is_not_promoted(c: Cluster) -> None:
 
 @fault
 def commit_of_the_database_hangs(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_COMMIT")
+    millis = with_slow_disk(c, "--only /snap/db")
     millis.write_text("1000000")
     c.ctl("put", "needs", "a commit")
     c.expect("disk-slow", "A write of its database has not ended", secs=25)
@@ -259,7 +258,7 @@ def member_pauses(c: Cluster) -> None:
 
 @fault
 def one_sync_takes_seconds(c: Cluster) -> None:
-    millis = with_shim(c, "DRILL_SYNC")
+    millis = with_slow_disk(c)
     millis.write_text("1000000")
     put(c)
     eventually("/readyz fails, as in etcd", lambda: not is_healthy(c, 3, "/readyz"))

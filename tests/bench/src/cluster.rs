@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::faults::SlowDisk;
 use testkit::server::{Server, ServerConfig};
 
 /// Given instead of a path, this selects the server of [`crate::echo`].
@@ -350,13 +351,13 @@ pub(crate) fn peer_ports(members: u16, port: u16) -> Vec<u16> {
     (0..members).map(|number| port + PORTS_PER_MEMBER * number + 1).collect()
 }
 
-/// Writes a script into `folder` that runs the program with slow syncs.
+/// Writes a script into `folder` that runs the program with syncs of about 2 ms.
 fn with_slow_syncs(binary: &Path, folder: &Path) -> Result<PathBuf, BoxError> {
+    const SLOW_SYNC_PAUSE: Duration = Duration::from_micros(1700);
     let script = folder.join("slow");
+    SlowDisk::create(&folder.join("slow-disk"))?.set_pause(SLOW_SYNC_PAUSE)?;
     std::os::unix::fs::symlink(std::path::absolute(binary)?, folder.join("slow-program"))?;
-    std::os::unix::fs::symlink(std::env::current_exe()?, folder.join("slow-bench"))?;
-    let subcommand = crate::slow_syncs::EXEC;
-    std::fs::write(&script, format!("#!/bin/sh\nexec \"$0-bench\" {subcommand} -- \"$0-program\" \"$@\"\n"))?;
+    std::fs::write(&script, "#!/bin/sh\nexec \"$0-disk/slow-disk\" \"$0-disk/pause\" \"$0-program\" \"$@\"\n")?;
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755))?;
     Ok(script)
 }

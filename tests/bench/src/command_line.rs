@@ -3,19 +3,15 @@
 use bench::failover::Event;
 use bench::limits::{self, neighbour, trial};
 use bench::measurement::sustained::Incident;
-use bench::slow_syncs::{self, Control};
 use clap::{Arg, ArgAction, Command};
 
 pub fn command() -> Command {
-    let control = Arg::new(Control::OPTION).long(Control::OPTION);
     Command::new("bench")
         .about("Measures etcd servers under load")
         .subcommand_required(true)
         .subcommands([run(), compare(), sweep(), plot(), auth(), kubernetes(), database()])
         .subcommands([overload(), fairness(), failover(), echo()])
         .subcommands(limits_commands())
-        .subcommand(Command::new(slow_syncs::EXEC).hide(true).arg(&control).arg(Arg::new("words").num_args(1..)))
-        .subcommand(Command::new(slow_syncs::SUPERVISE).hide(true).arg(control))
 }
 
 fn run() -> Command {
@@ -138,7 +134,7 @@ fn failover() -> Command {
         "mix the first program with each other one, and fail if 50 % more requests fail than with that one alone";
     Command::new("failover")
         .about("Counts the failed requests of three members while one member or link fails")
-        .after_help("Needs root, nft, strace, and a network namespace that has only loopback.")
+        .after_help("Needs root, nft, cc, and a network namespace that has only loopback.")
         .arg(Arg::new("events").long("events").value_delimiter(',').value_parser(events).help("default: all"))
         .arg(switch("mixed", mixed))
         .arg(option("rounds", "5", "number of runs of each event"))

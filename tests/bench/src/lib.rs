@@ -30,7 +30,6 @@ pub mod plot;
 mod priority;
 mod quiet_disk;
 pub mod rows;
-pub mod slow_syncs;
 pub mod sweep;
 mod system;
 pub mod table;

@@ -17,7 +17,6 @@ use bench::measurement::sustained::{self, Incident, Plan};
 use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
 use bench::rows::{self, Sizes, compare};
-use bench::slow_syncs::{self, Control};
 use bench::sweep;
 use clap::ArgMatches;
 use std::num::NonZeroUsize;
@@ -289,10 +288,6 @@ async fn limits_trial(matches: &ArgMatches) -> Result<(), BoxError> {
     trial::run(text(matches, "curve"), number(matches, "step")?, server, clients, logs).await
 }
 
-fn sync_control(matches: &ArgMatches) -> Option<Control> {
-    matches.get_one::<String>(Control::OPTION).map(|directory| Control::open(Path::new(directory)))
-}
-
 fn exit_code(has_passed: bool) -> ExitCode {
     if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -321,10 +316,6 @@ fn main() -> Result<ExitCode, BoxError> {
         Some((trial::SUBCOMMAND, matches)) => runtime.block_on(limits_trial(matches))?,
         Some((neighbour::SUBCOMMAND, matches)) => neighbour::spin(number(matches, "threads")?),
         Some(("echo", matches)) => bench::echo::serve(number(matches, "port")?)?,
-        Some((slow_syncs::EXEC, matches)) => {
-            slow_syncs::exec(sync_control(matches), matches.get_many("words").unwrap_or_default())?
-        }
-        Some((slow_syncs::SUPERVISE, matches)) => slow_syncs::supervise(sync_control(matches))?,
         _ => {
             return Err(
                 "run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, failover, limits or echo"

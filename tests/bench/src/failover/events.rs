@@ -4,10 +4,11 @@ use super::members::{COUNT, Loss, Members, call, drop_packets, insist};
 use crate::BoxError;
 use proto::etcdserverpb::MemberRemoveRequest;
 use std::time::Duration;
+use testkit::faults::SlowDisk;
 use testkit::server::Signal;
 use tokio::time::{Instant, sleep};
 
-const LEADER: usize = 0;
+pub const LEADER: usize = 0;
 const FOLLOWER: usize = 1;
 /// No event harms this member for good.
 pub const SURVIVOR: usize = 2;
@@ -66,7 +67,8 @@ impl Event {
         if matches!(self, Event::Kill | Event::Remove) { FOLLOWER..COUNT } else { LEADER..COUNT }
     }
 
-    pub async fn happen(self, members: &mut Members) -> Result<Vec<Outage>, BoxError> {
+    /// For [`Event::Stall`], the leader must have been started with `disk`.
+    pub async fn happen(self, members: &mut Members, disk: &SlowDisk) -> Result<Vec<Outage>, BoxError> {
         let of_leader = vec![Outage { member: LEADER, began: Instant::now(), ended: None }];
         let to_leader = [FOLLOWER, SURVIVOR].map(|from| Loss::Packets { from, to: LEADER });
         let from_leader = [FOLLOWER, SURVIVOR].map(|to| Loss::Packets { from: LEADER, to });
@@ -80,7 +82,7 @@ impl Event {
                 insist(async || call(SURVIVOR, "Cluster/MemberRemove", &request).await).await?;
             }
             Event::RollingRestart => return restart_in_turn(members).await,
-            Event::Stall => members.stall_disk(LEADER, STALL_TIME).await?,
+            Event::Stall => stall(disk).await?,
             Event::Pause => {
                 members.signal(LEADER, Signal::STOP);
                 sleep(PAUSE_TIME).await;
@@ -97,6 +99,13 @@ impl Event {
         }
         Ok(of_leader)
     }
+}
+
+async fn stall(disk: &SlowDisk) -> Result<(), BoxError> {
+    disk.set_pause(STALL_TIME)?;
+    sleep(STALL_TIME).await;
+    disk.release()?;
+    if disk.delayed_syncs()? == 0 { Err("no sync of the leader was delayed".into()) } else { Ok(()) }
 }
 
 async fn cut(losses: &[Loss]) -> Result<(), BoxError> {

@@ -188,20 +188,6 @@ impl Members {
         self.await_reads(member).await
     }
 
-    /// Delays each sync that the member begins during this time by as much.
-    pub async fn stall_disk(&self, member: usize, time: Duration) -> Result<(), BoxError> {
-        let mut strace = Command::new("strace");
-        strace.args(["-f", "-o/dev/null", "-etrace=fsync,fdatasync"]);
-        strace.arg(format!("-einject=fsync,fdatasync:delay_enter={}", time.as_micros()));
-        strace.arg(format!("-p{}", self.servers[member].pid()));
-        let mut tracer = Server::spawn(&mut strace, &self.folder.path().join("strace.log"))?;
-        sleep(time).await;
-        if !tracer.alive()? {
-            return Err(format!("strace has ended: {}", tracer.tail()).into());
-        }
-        Ok(())
-    }
-
     /// Returns an error with the end of the member's log if its process has ended.
     pub fn check_running(&mut self, member: usize) -> Result<(), BoxError> {
         match self.servers[member].ended()? {

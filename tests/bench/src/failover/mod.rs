@@ -20,6 +20,8 @@ use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, RangeResponse};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+use testkit::TempDir;
+use testkit::faults::SlowDisk;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -116,7 +118,13 @@ fn figures(rounds: &[Noticed], event: Event) -> Figures {
 }
 
 async fn round(mix: &Mix, event: Event) -> Result<Noticed, BoxError> {
-    let mut members = Members::start(mix.programs.each_ref().map(|program| Launch::of(program))).await?;
+    let folder = TempDir::new("bench-slow-disk");
+    let disk = SlowDisk::create(&folder.path().join("leader"))?;
+    let mut launches = mix.programs.each_ref().map(|program| Launch::of(program));
+    if event == Event::Stall {
+        launches[events::LEADER].wrap(disk.command());
+    }
+    let mut members = Members::start(launches).await?;
     let (stop, stopped) = watch::channel(false);
     let mut load = JoinSet::new();
     for member in 0..COUNT {
@@ -128,7 +136,7 @@ async fn round(mix: &Mix, event: Event) -> Result<Noticed, BoxError> {
         return Err("the leader has changed without an event".into());
     }
     let began = Instant::now();
-    let outages = event.happen(&mut members).await?;
+    let outages = event.happen(&mut members, &disk).await?;
     sleep(MARGIN).await;
     stop.send(true)?;
     let requests = load.join_all().await.concat();

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use operator::answers::{LinkFault, Step};
 use operator::{Machine, Machines, Observation, Program, Signal};
+use testkit::faults::SlowDisk;
 
 use crate::BoxError;
 use crate::network::{CLIENT_PORT, Direction, Loopback, PEER_PORT, host_name};
@@ -16,8 +17,8 @@ use crate::options::Programs;
 use crate::server::Server;
 use crate::tools::{poll, succeed, wait_for};
 
-/// It delays each sync by the milliseconds in the file that `DRILL_SYNC` names.
-const SHIM_SOURCE: &str = include_str!("../../../doctor/shim.c");
+/// Longer than any run.
+const HANG: Duration = Duration::from_secs(3600);
 /// `doctor` warns below 256 MiB of free space.
 const DISK_BYTES: u64 = 1 << 30;
 /// Longer than any `--wait` of the test.
@@ -32,6 +33,7 @@ pub struct Cluster<'a> {
     pub is_secure: bool,
     pub needs_login: bool,
     servers: BTreeMap<Machine, Server>,
+    slow_disks: BTreeMap<Machine, SlowDisk>,
     pub faults: Faults,
 }
 
@@ -68,7 +70,7 @@ impl Faults {
 impl<'a> Cluster<'a> {
     pub fn new(programs: &'a Programs, folder: &Path, steps: &[Step]) -> Result<Cluster<'a>, BoxError> {
         let size = steps.iter().find_map(|step| if let Step::Members(size) = step { Some(*size) } else { None });
-        let cluster = Cluster {
+        let mut cluster = Cluster {
             programs,
             folder: folder.to_owned(),
             loopback: Loopback::new(folder)?,
@@ -76,6 +78,7 @@ impl<'a> Cluster<'a> {
             is_secure: steps.contains(&Step::Secure),
             needs_login: false,
             servers: BTreeMap::new(),
+            slow_disks: BTreeMap::new(),
             faults: Faults::default(),
         };
         for machine in &cluster.machines {
@@ -84,9 +87,8 @@ impl<'a> Cluster<'a> {
             succeed(
                 Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"]).arg(disk),
             )?;
+            cluster.slow_disks.insert(*machine, SlowDisk::create(&folder.join(format!("slow-disk-{machine}")))?);
         }
-        fs::write(folder.join("shim.c"), SHIM_SOURCE)?;
-        succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", "shim.so", "shim.c"]).current_dir(folder))?;
         cluster.write_certificate()?;
         Ok(cluster)
     }
@@ -101,10 +103,6 @@ impl<'a> Cluster<'a> {
 
     fn disk(&self, machine: Machine) -> PathBuf {
         self.folder.join(format!("disk-{machine}"))
-    }
-
-    fn sync_delay_file(&self, machine: Machine) -> PathBuf {
-        self.folder.join(format!("sync-delay-{machine}"))
     }
 
     fn scheme(&self) -> &'static str {
@@ -144,11 +142,9 @@ impl<'a> Cluster<'a> {
 
     pub fn start(&mut self, machine: Machine) -> Result<(), BoxError> {
         self.set_hung(machine, false)?;
-        let mut words = vec![
-            format!("LD_PRELOAD={}", self.folder.join("shim.so").display()),
-            format!("DRILL_SYNC={}", self.sync_delay_file(machine).display()),
-            self.programs.path(Program::Current, "etcd").display().to_string(),
-        ];
+        let mut words =
+            Vec::from_iter(self.slow_disks[&machine].command().iter().map(|word| word.display().to_string()));
+        words.push(self.programs.path(Program::Current, "etcd").display().to_string());
         words.extend(self.arguments(machine));
         let log = self.folder.join(format!("machine-{machine}.log"));
         let server = Server::start(machine, Path::new("env"), &words, &self.loopback.hosts_file(machine), log)?;
@@ -209,7 +205,8 @@ impl<'a> Cluster<'a> {
     pub fn set_hung(&mut self, machine: Machine, hangs: bool) -> Result<(), BoxError> {
         self.faults.hung_disks.remove(&machine);
         self.faults.hung_disks.extend(hangs.then_some(machine));
-        Ok(fs::write(self.sync_delay_file(machine), if hangs { "3600000" } else { "0" })?)
+        let disk = &self.slow_disks[&machine];
+        Ok(if hangs { disk.set_pause(HANG) } else { disk.release() }?)
     }
 
     pub fn etcdctl(&self, program: Program, endpoints: &Machines, words: &[&str]) -> Result<Reply, BoxError> {

@@ -94,7 +94,7 @@ pub fn figures() -> Vec<Suite> {
     vec![
         suite("failover", "figures: no request fails at the other members when one member or link does")
             .only_by_name()
-            .needs(&[Root, Disk, Program("nft"), Program("strace"), Installed("references")])
+            .needs(&[Root, Disk, Program("nft"), Program("cc"), Installed("references")])
             .full(
                 Alone,
                 "{release}/bench failover --rounds 1 --server ours={release}/etcd \\

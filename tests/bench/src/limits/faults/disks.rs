@@ -5,9 +5,9 @@ use crate::BoxError;
 use crate::failover::members::{COUNT, Launch, Members};
 use crate::limits::clients::Report;
 use crate::limits::curves::Disks;
-use crate::slow_syncs::Control;
 use std::io;
 use std::time::Duration;
+use testkit::faults::SlowDisk;
 use testkit::server::Signal;
 use tokio::time::sleep;
 
@@ -22,12 +22,12 @@ pub struct SlowDisks {
     disks: Disks,
     pause: Duration,
     /// One for each member.
-    controls: Vec<Control>,
+    controls: Vec<SlowDisk>,
 }
 
 impl SlowDisks {
     pub fn new(site: &Site<'_>, disks: Disks, pause_ms: u64) -> io::Result<SlowDisks> {
-        let controls = (0..COUNT).map(|member| Control::create(&site.scratch.join(format!("syncs-{member}"))));
+        let controls = (0..COUNT).map(|member| SlowDisk::create(&site.scratch.join(format!("syncs-{member}"))));
         Ok(SlowDisks { disks, pause: Duration::from_millis(pause_ms), controls: controls.collect::<Result<_, _>>()? })
     }
 
@@ -51,7 +51,7 @@ impl SlowDisks {
 impl Fault for SlowDisks {
     fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
         if self.disks.slow_members.contains(&member) {
-            launch.wrap(self.controls[member].command()?);
+            launch.wrap(self.controls[member].command());
         }
         if self.disks.halves_timeouts {
             launch.flags.extend(HALVED_TIMEOUTS.map(String::from));

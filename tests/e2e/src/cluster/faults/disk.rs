@@ -1,6 +1,6 @@
 //! A FUSE file system on [`disk::MemDisk`], with which a real process sees the same disk as the members of the
 //! simulation. Syncs can be delayed or fail, and a power failure loses, tears or keeps unsynced data. Needs root and
-//! `/dev/fuse`.
+//! `/dev/fuse`. It delays syncs itself, not with `tests/faults/slow-disk.c`, so that the power can fail during one.
 
 use super::fuse::Files;
 use crate::BoxError;
