@@ -9,7 +9,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
-use testkit::PATIENCE;
+use testkit::WAIT_TIMEOUT;
 use testkit::ports::free_ports;
 use testkit::server::ServerConfig;
 use tonic::Status;
@@ -73,7 +73,7 @@ impl Server {
 
     /// Waits until `ask` returns true.
     pub async fn answers(&mut self, ask: impl AsyncFn(Channel) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             if let Some(status) = self.process.ended().expect("a child") {
                 panic!("the server ended with {status}:\n{}", self.log());
@@ -95,7 +95,7 @@ impl Server {
 
     /// Connects to the server. Calls have a timeout.
     pub async fn channel(&self) -> Channel {
-        Channel::from_shared(self.url()).expect("a URL").timeout(PATIENCE).connect().await.expect("connected")
+        Channel::from_shared(self.url()).expect("a URL").timeout(WAIT_TIMEOUT).connect().await.expect("connected")
     }
 
     pub async fn kv(&self) -> KvClient<Channel> {
@@ -162,7 +162,7 @@ impl Server {
 
 /// Repeats `look` until it returns a value: [`testkit::eventually`] for tests whose tasks must run meanwhile.
 pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = look().await {
             return found;

@@ -14,7 +14,7 @@ async fn a_client_that_expects_100_is_told_to_continue() {
     let scratch = TempDir::new("continue");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
     let mut connection = connect_to(server.port);
-    connection.set_read_timeout(Some(testkit::PATIENCE)).expect("set");
+    connection.set_read_timeout(Some(testkit::WAIT_TIMEOUT)).expect("set");
     let head = head_of("/etcdserverpb.KV/Range", &[("expect", "100-Continue")]);
     connection.write_all(&frame(HEADERS, END_HEADERS, 1, &head)).expect("sent");
     assert!(reads(&mut connection, HEADERS, 1), "the interim response");

@@ -57,7 +57,7 @@ async fn responses_arrive_and_watches_end() {
     for (path, body, length) in [("watch", "", 0), ("watch", "{", 9), ("election/observe", r#"{"name":"ZQ=="}"#, 15)] {
         let silent =
             ask(&server, &format!("POST /v3/{path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}"));
-        silent.set_read_timeout(Some(testkit::PATIENCE)).expect("set");
+        silent.set_read_timeout(Some(testkit::WAIT_TIMEOUT)).expect("set");
         assert!(!rest(silent).contains("result"));
     }
     let watch = ask(&server, &line("GET /v2/keys/w?wait=true HTTP/1.1"));

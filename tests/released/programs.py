@@ -22,8 +22,8 @@ class Programs:
 
     def ctl(self, *args: Word, stdin: str = "") -> str:
         """Calls the member that `server` runs."""
-        patience = [f"--{name}-timeout={TIMEOUT_SECS // 2}s" for name in ("dial", "command")]
-        return self.run("etcdctl", "--endpoints", f"http://127.0.0.1:{CLIENT_PORT}", *patience, *args, stdin=stdin)
+        timeouts = [f"--{name}-timeout={TIMEOUT_SECS // 2}s" for name in ("dial", "command")]
+        return self.run("etcdctl", "--endpoints", f"http://127.0.0.1:{CLIENT_PORT}", *timeouts, *args, stdin=stdin)
 
     @functools.cached_property
     def command_lines(self) -> set[str]:

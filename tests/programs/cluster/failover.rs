@@ -208,12 +208,12 @@ async fn no_cleanup_deletes_the_key_of_an_immediate_retry() {
         let mut rng = Rng(lease.unsigned_abs());
         cluster.leases(0).await.lease_grant(LeaseGrantRequest { ttl: 600, id: lease }).await.expect("granted");
         for _ in 0..15 {
-            let mut patience_us = 200 + rng.below(3000);
+            let mut timeout_us = 200 + rng.below(3000);
             let key = loop {
                 let attempt = acquire(channels[rng.below(3) as usize].clone(), name, lease);
-                match tokio::time::timeout(Duration::from_micros(patience_us), attempt).await {
+                match tokio::time::timeout(Duration::from_micros(timeout_us), attempt).await {
                     Ok(key) => break key,
-                    Err(_given_up) => patience_us *= 2,
+                    Err(_given_up) => timeout_us *= 2,
                 }
             };
             // A cleanup that is on its way gets a commit at each member in which to arrive.

@@ -11,7 +11,7 @@ use testkit::http::Exchange;
 use testkit::server::Server;
 
 /// The timeout of all operations, on a busy machine.
-pub const TIMEOUT: Duration = testkit::PATIENCE;
+pub const TIMEOUT: Duration = testkit::WAIT_TIMEOUT;
 
 /// The program under test.
 pub const OURS: &str = env!("CARGO_BIN_EXE_etcd");

@@ -21,7 +21,7 @@ async fn watch(port: u16) -> TcpStream {
     socket.bind(([127, 0, 0, 2], 0).into()).expect("bound");
     let connected = socket.connect(([127, 0, 0, 1], port).into()).await.expect("connected");
     let mut connection = connected.into_std().expect("a socket");
-    connection.set_nonblocking(false).and(connection.set_read_timeout(Some(testkit::PATIENCE))).expect("set");
+    connection.set_nonblocking(false).and(connection.set_read_timeout(Some(testkit::WAIT_TIMEOUT))).expect("set");
     let create = RequestUnion::CreateRequest(WatchCreateRequest { key: "w".into(), ..Default::default() });
     let parts = [
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),

@@ -7,7 +7,7 @@ use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, RangeRequest, W
 use proto::v3electionpb::{CampaignRequest, LeaderRequest};
 use proto::v3lockpb::LockRequest;
 use testkit::ports::free_ports;
-use testkit::{PATIENCE, TempDir};
+use testkit::{TempDir, WAIT_TIMEOUT};
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -58,7 +58,7 @@ async fn calls_leave_a_silent_member_for_another_one_with_the_same_host_name() {
             put(&mut proxy.kv().await, "k", vec![]).await.expect("a put at the other member");
         }
     };
-    timeout(PATIENCE, all_move).await.expect("no call stays");
+    timeout(WAIT_TIMEOUT, all_move).await.expect("no call stays");
 }
 
 /// Pings would begin after 10 s of silence, and a member may forbid them.
@@ -108,7 +108,7 @@ async fn endpoints_are_synchronized_with_authentication() {
     })
     .await;
     links.set(Traffic::ResponsesWait);
-    timeout(PATIENCE, read()).await.expect("the proxy knows the member's own URL");
+    timeout(WAIT_TIMEOUT, read()).await.expect("the proxy knows the member's own URL");
 }
 
 #[tokio::test]
@@ -138,13 +138,13 @@ async fn a_waiting_lock_stays_and_a_leasing_session_ends() {
     first.set(Traffic::ResponsesWait);
     second.set(Traffic::Flows);
     // This stream is the last to leave a member.
-    timeout(PATIENCE, holders.message()).await.expect("in time").expect_err("an open end");
+    timeout(WAIT_TIMEOUT, holders.message()).await.expect("in time").expect_err("an open end");
     until("the end of the session", async || get(&mut direct, "own/k").await.kvs.is_empty().then_some(())).await;
     direct
         .delete_range(DeleteRangeRequest { key: "lock/holder".into(), ..Default::default() })
         .await
         .expect("a release");
     first.set(Traffic::Flows);
-    let held = timeout(PATIENCE, waiter).await.expect("in time").expect("no panic").expect("the lock");
+    let held = timeout(WAIT_TIMEOUT, waiter).await.expect("in time").expect("no panic").expect("the lock");
     assert_eq!(held.into_inner().key, queued.key);
 }

@@ -34,7 +34,7 @@ const FLOOD_VALUES: usize = 22;
 /// A few such values fill the window of a stream.
 const BACKLOG_VALUE_BYTES: usize = 300 << 10;
 /// Ends a test that would hang.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The revision and the key of each change.
 type History = Vec<(i64, String)>;
@@ -78,7 +78,7 @@ impl Client {
     }
 
     async fn read(&mut self, history: &History) -> WatchResponse {
-        let response = tokio::time::timeout(PATIENCE, self.stream.next()).await;
+        let response = tokio::time::timeout(STEP_TIMEOUT, self.stream.next()).await;
         let response = response.unwrap_or_else(|_| panic!("{} waits with {:?}", self.name, self.watches));
         let revision = response.header.expect("a header").revision;
         if response.watch_id == -1 {
@@ -136,7 +136,7 @@ impl Client {
         let revision = history.last().map_or(0, |(revision, _)| *revision);
         let start = Instant::now();
         while !self.watches.is_empty() {
-            assert!(start.elapsed() < PATIENCE, "{} gets no progress to {revision}: {:?}", self.name, self.watches);
+            assert!(start.elapsed() < STEP_TIMEOUT, "{} gets no progress to {revision}: {:?}", self.name, self.watches);
             // A member ignores the request while a watch catches up.
             self.ask_for_progress().await;
             let answer = tokio::time::timeout(Duration::from_millis(100), self.read(history)).await;
@@ -405,7 +405,7 @@ async fn compare(program: &str, default_seeds: u64) {
     let world = World::start(program).await;
     for seed in seeds.clone() {
         println!("seed {seed}");
-        tokio::time::timeout(3 * PATIENCE, run(&world, seed)).await.expect("no call hangs");
+        tokio::time::timeout(3 * STEP_TIMEOUT, run(&world, seed)).await.expect("no call hangs");
     }
     // A run from the first seed has met each event by this seed.
     let due = [

@@ -72,5 +72,5 @@ async fn a_user_may_have_more_logins_than_a_connection_has_streams() {
             assert_eq!(renewals.renew().await, 600);
         }
     };
-    tokio::time::timeout(testkit::PATIENCE, all_work).await.expect("each call gets a stream");
+    tokio::time::timeout(testkit::WAIT_TIMEOUT, all_work).await.expect("each call gets a stream");
 }

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Instant;
 use testkit::ports::free_ports;
 use testkit::server::TempServer;
-use testkit::{PATIENCE, eventually, skip};
+use testkit::{WAIT_TIMEOUT, eventually, skip};
 
 fn server(words: &[&str]) -> TempServer {
     TempServer::start(&programs().join("etcd"), free_ports(2), words).expect("the server starts")
@@ -402,7 +402,7 @@ fn top_prints_one_report_into_a_pipe() {
     let report = ctl(&server, &["top", "--interval=100ms"]);
     assert!(report.starts_with("1 member, last ") && !report.contains('\x1b'), "{report}");
     assert!(report.lines().any(|line| line.starts_with("127.0.0.1 ") && line.contains("Put /apps/web/1")), "{report}");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     // On a stalled machine, the put may leave the window before the report.
     loop {
         ctl(&server, &["put", "/apps/web/1", "v"]);

@@ -17,7 +17,7 @@ use crate::member::{Host, SEGMENT_BYTES};
 use crate::simulation::{MemberEvent, Simulation};
 
 /// How long a member waits for its donor, and for its own log.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(3);
 /// Far fewer than in the server, since only a few entries are applied during a simulated repair.
 const PAUSED_ENTRIES_MAX: u64 = 2;
 
@@ -97,7 +97,7 @@ impl Simulation {
         let host = &mut self.hosts[member];
         if let (Some(facts), Some(running)) = (facts, &mut host.running) {
             let Ok(step) = repair_steps::begin(&host.disk, &member_dir(), &facts, PAUSED_ENTRIES_MAX) else { return };
-            let gives_up_at = self.schedule.now() + PATIENCE;
+            let gives_up_at = self.schedule.now() + REPAIR_TIMEOUT;
             let may_differ = integrity::may_differ(&facts);
             running.repair = Some(Repair { step: Some(step), donation: None, sent_index: 0, may_differ, gives_up_at });
             // The first step runs before the donor is asked.

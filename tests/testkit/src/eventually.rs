@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 /// How long anything may take on a busy machine. Only a test that fails waits so long.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Blocks the thread until `holds` returns true. Panics after [`PATIENCE`].
+/// Blocks the thread until `holds` returns true. Panics after [`WAIT_TIMEOUT`].
 #[track_caller]
 pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(50));

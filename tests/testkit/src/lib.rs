@@ -16,7 +16,7 @@ mod temp_dir;
 pub mod transcripts;
 
 pub use awkward::awkward_pairs;
-pub use eventually::{PATIENCE, eventually};
+pub use eventually::{WAIT_TIMEOUT, eventually};
 pub use golden::golden;
 pub use rng::Rng;
 pub use skip::skip;

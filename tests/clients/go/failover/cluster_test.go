@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/backoff"
 )
 
-// patience bounds each wait and each call. Only a hang reaches it.
-const patience = 2 * time.Minute
+// stepTimeout bounds each wait and each call. Only a hang reaches it.
+const stepTimeout = 2 * time.Minute
 
 // member is a server process with default flags. The ports are fixed, because the suite has its own network namespace.
 type member struct {
@@ -51,7 +51,7 @@ func startCluster(t *testing.T) []*member {
 	}
 	// The default waits a second before it connects again.
 	reconnectSoon := grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: 50 * time.Millisecond}, MinConnectTimeout: patience,
+		Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: 50 * time.Millisecond}, MinConnectTimeout: stepTimeout,
 	})
 	for _, m := range members {
 		m.words = append(m.words, "--initial-cluster", strings.Join(peers, ","))
@@ -130,12 +130,12 @@ func (m *member) makeLeader(t *testing.T, members []*member) {
 
 func eventually(t *testing.T, what string, isTrue func(context.Context) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	for !isTrue(ctx) {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("not within %v: %s", stepTimeout, what)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

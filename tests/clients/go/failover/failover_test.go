@@ -83,7 +83,7 @@ func startLoad(t *testing.T, members []*member) *load {
 		l.answered[m.endpoint] = new(atomic.Bool)
 	}
 	l.client = connect(t, endpoints, grpc.WithChainUnaryInterceptor(l.observe))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	lease, err := l.client.Grant(ctx, leaseTTLSecs)
 	if err != nil {
@@ -160,7 +160,7 @@ func (l *load) startWorker(what string, call func(ctx context.Context, round int
 		rate := time.Tick(20 * time.Millisecond)
 		for round := 0; !l.stopped.Load(); round++ {
 			var isBroken bool
-			ctx, cancel := context.WithTimeout(context.WithValue(l.t.Context(), brokenKey{}, &isBroken), patience)
+			ctx, cancel := context.WithTimeout(context.WithValue(l.t.Context(), brokenKey{}, &isBroken), stepTimeout)
 			err := call(ctx, round)
 			cancel()
 			switch {
@@ -245,7 +245,7 @@ func (l *load) watch() (events []*clientv3.Event) {
 // verify compares the acknowledged writes, the events of the watch and the keys of each member.
 func (l *load) verify(members []*member) {
 	t := l.t
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	if err := l.write(ctx, lastKey); err != nil {
 		t.Fatal(err)

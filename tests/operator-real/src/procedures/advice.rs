@@ -116,11 +116,11 @@ impl Cluster<'_> {
         let mut command = self.shell.prepare(&script, &self.tools(self.program))?;
         let mut child = command.stdout(File::create(&output)?).spawn()?;
         let has_settings = || fs::read_to_string(&output).is_ok_and(|text| text.contains("ETCD_INITIAL_CLUSTER"));
-        poll(self.patience(), || has_settings() || !matches!(child.try_wait(), Ok(None)));
+        poll(self.step_timeout(), || has_settings() || !matches!(child.try_wait(), Ok(None)));
         if has_settings() {
             self.start_joining(machine, self.gateway(via))?;
         }
-        if !wait_for(&mut child, self.patience())?.success() {
+        if !wait_for(&mut child, self.step_timeout())?.success() {
             return Err(Problem::Broken(check::ADVICE, format!("`{script}` fails")));
         }
         Ok(())

@@ -26,9 +26,9 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// If etcd is only slow, the test loses a part of one sequence. So it gets little time. At a start, it repeats a lost
 /// proposal after six seconds.
-const ETCD_PATIENCE: Duration = Duration::from_secs(12);
+const ETCD_STEP_TIMEOUT: Duration = Duration::from_secs(12);
 /// This is longer than a member waits for a donor.
-const PATIENCE: Duration = Duration::from_secs(45);
+const STEP_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub struct Host {
     /// Whether the advice to remove its checksums was followed since its last start by a step.
@@ -144,8 +144,8 @@ impl<'a> Cluster<'a> {
         self.programs.path(program, "")
     }
 
-    pub fn patience(&self) -> Duration {
-        if self.program.is_etcd() { ETCD_PATIENCE } else { PATIENCE }
+    pub fn step_timeout(&self) -> Duration {
+        if self.program.is_etcd() { ETCD_STEP_TIMEOUT } else { STEP_TIMEOUT }
     }
 
     pub fn host(&mut self, machine: Machine) -> &mut Host {
@@ -222,12 +222,12 @@ impl<'a> Cluster<'a> {
         let via = via.ok_or_else(|| Problem::Broken(check::SERVES, "no member runs".to_owned()))?;
         let listed = || via.members().map(|members| members.into_iter().find(|(_, member)| member.host == machine));
         // A call may take effect without an answer, so only the list counts.
-        let is_removed = poll(self.patience(), || match listed() {
+        let is_removed = poll(self.step_timeout(), || match listed() {
             Some(Some((id, _))) => via.call("cluster/member/remove", json!({"ID": id.to_string()})).is_some(),
             list => list.is_some(),
         });
         let add = || via.call("cluster/member/add", json!({"peerURLs": [url(machine, PEER_PORT)]})).is_some();
-        if !is_removed || !poll(self.patience(), || listed().flatten().is_some() || add()) {
+        if !is_removed || !poll(self.step_timeout(), || listed().flatten().is_some() || add()) {
             return Err(Problem::Broken(check::SERVES, format!("m{machine} can't be removed and added")));
         }
         self.start_joining(machine, via)
@@ -236,7 +236,7 @@ impl<'a> Cluster<'a> {
     /// Starts a member that the cluster has just added.
     pub fn start_joining(&mut self, machine: Machine, via: Gateway) -> Result<(), Problem> {
         let mut peers = Machines::new();
-        poll(self.patience(), || {
+        poll(self.step_timeout(), || {
             peers = via.members().into_iter().flatten().map(|(_, member)| member.host).collect();
             peers.contains(&machine)
         });

@@ -101,7 +101,7 @@ impl Cluster<'_> {
             let script = format!(
                 "cp {db} flushed.db && etcdutl snapshot status -w json flushed.db | grep -q '\"revision\":{revision},'"
             );
-            poll(self.patience(), || matches!(self.shell.run(&script, &self.tools(Program::Etcd37)), Ok(None)))
+            poll(self.step_timeout(), || matches!(self.shell.run(&script, &self.tools(Program::Etcd37)), Ok(None)))
         })
     }
 

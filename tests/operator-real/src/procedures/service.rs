@@ -105,7 +105,7 @@ impl Cluster<'_> {
         let Some(first) = running.first().filter(|_| running.len() > 1) else { return };
         let status = |machine: &Machine| self.gateway(*machine).call("maintenance/status", json!({}));
         let leads = |status: &Value| status["leader"] == status["header"]["member_id"];
-        poll(self.patience(), || {
+        poll(self.step_timeout(), || {
             let Some(wanted) = status(first) else { return false };
             if !leads(&wanted)
                 && let Some(leader) = running.iter().find(|machine| status(machine).is_some_and(|it| leads(&it)))
@@ -123,7 +123,7 @@ impl Cluster<'_> {
         check: &'static str,
         mut attempt: impl FnMut(&Self) -> Result<T, Machine>,
     ) -> Result<T, Problem> {
-        let mut deadline = Instant::now() + self.patience();
+        let mut deadline = Instant::now() + self.step_timeout();
         let mut restarts: BTreeMap<Machine, usize> = BTreeMap::new();
         loop {
             let late = match attempt(self) {
@@ -134,7 +134,7 @@ impl Cluster<'_> {
             for (machine, message) in &refusals {
                 match self.follow_advice(*machine, message, self.count_unable(&refusals)?)? {
                     Advice::Followed => {
-                        deadline = Instant::now() + self.patience();
+                        deadline = Instant::now() + self.step_timeout();
                         // The advice may have restarted other members too.
                         break;
                     }

@@ -34,68 +34,68 @@ struct Check {
     promise: Promise,
     /// For how long the same objection must stand. Members are not looked at in one instant, and some promises give
     /// the cluster time.
-    patience: Duration,
+    grace_period: Duration,
     find: fn(&mut Evidence) -> Vec<Objection>,
 }
 
 const AT_ONCE: Duration = Duration::ZERO;
 
 const CHECKS: [Check; 11] = [
-    Check { name: "no server crashes", promise: Promise::Unconditional, patience: AT_ONCE, find: crashes },
+    Check { name: "no server crashes", promise: Promise::Unconditional, grace_period: AT_ONCE, find: crashes },
     Check {
         name: "members agree at equal indexes",
         promise: Promise::OneHistory,
-        patience: Duration::from_secs(3),
+        grace_period: Duration::from_secs(3),
         find: agreement::differences,
     },
-    Check { name: "a renewed lease lives", promise: Promise::OneHistory, patience: AT_ONCE, find: lost_leases },
+    Check { name: "a renewed lease lives", promise: Promise::OneHistory, grace_period: AT_ONCE, find: lost_leases },
     Check {
         name: "an instance that runs stays registered",
         promise: Promise::OneHistory,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: removed_instances,
     },
     Check {
         name: "no cluster is founded beside another",
         promise: Promise::Unconditional,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: clusters::rash_foundings,
     },
     Check {
         name: "a cluster with a minority of the addresses is not ready",
         promise: Promise::Unconditional,
         // A member that has stopped still counts for 30 s, and the addresses are checked only every few seconds.
-        patience: Duration::from_secs(40),
+        grace_period: Duration::from_secs(40),
         find: clusters::ready_minorities,
     },
     Check {
         name: "no member gives up its data for a lone forced member",
         promise: Promise::Unconditional,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: clusters::data_given_up,
     },
     Check {
         name: "only the operator removes a healthy voter",
         promise: Promise::OwnSettings,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: membership::healthy_voters_removed,
     },
     Check {
         name: "no automatic step costs a majority",
         promise: Promise::OneHistory,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: membership::majorities_lost,
     },
     Check {
         name: "automatic steps that repeat come to an end",
         promise: Promise::Unconditional,
-        patience: AT_ONCE,
+        grace_period: AT_ONCE,
         find: membership::endless_joins,
     },
     Check {
         name: "only the operator changes size and pause",
         promise: Promise::OwnSettings,
-        patience: Duration::from_secs(30),
+        grace_period: Duration::from_secs(30),
         find: membership::foreign_settings,
     },
 ];
@@ -129,7 +129,7 @@ impl Checker {
             for Objection { subject, detail } in (check.find)(&mut evidence) {
                 let key = (check.name, subject);
                 let since = earlier.get(&key).copied().unwrap_or(look.working_time);
-                if look.working_time >= since + check.patience {
+                if look.working_time >= since + check.grace_period {
                     return Err(Failure { check: check.name, detail });
                 }
                 self.0.insert(key, since);

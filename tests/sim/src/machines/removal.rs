@@ -15,7 +15,7 @@ use super::tasks::Tasks;
 use super::world::{Directory, Pid, Work, World};
 
 const PAUSE: Duration = Duration::from_millis(500);
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a member knew when it stopped.
 pub struct Reported {
@@ -91,7 +91,7 @@ impl Tasks {
                     self.world().count("removal disputed");
                     self.world().directory(pid.machine).is_removal_disputed = true;
                 }
-                Verdict::Unknown if self.now() >= began + PATIENCE => {
+                Verdict::Unknown if self.now() >= began + CONFIRMATION_TIMEOUT => {
                     return self.world().fail(pid, UNCONFIRMED.to_owned());
                 }
                 Verdict::Unknown => self.sleep(PAUSE).await,

@@ -10,9 +10,9 @@ use super::{Applier, ApplierError, ApplierOutput};
 use crate::event::Now;
 
 /// If all other members are waiting for the same answer, or are down, the leader decides.
-const LEADER_PATIENCE: Duration = Duration::from_secs(3);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A member does not campaign while it has an unapplied conf change, so there may never be a leader.
-const LEADERLESS_PATIENCE: Duration = Duration::from_secs(30);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Has the cluster admitted this learner? [`Applier::learner_decided`] takes the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +27,8 @@ impl LearnerQuestion {
     /// there is none.
     pub fn own_answer(&self, own_id: u64, leader: u64, waited: Duration) -> Option<bool> {
         let is_due = match leader {
-            0 => waited >= LEADERLESS_PATIENCE,
-            leader => leader == own_id && waited >= LEADER_PATIENCE,
+            0 => waited >= LEADERLESS_TIMEOUT,
+            leader => leader == own_id && waited >= LEADER_TIMEOUT,
         };
         is_due.then_some(self.fits_own_limit)
     }

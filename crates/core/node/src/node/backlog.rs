@@ -14,7 +14,7 @@ use crate::action::Action;
 use crate::log_reader::LogRead;
 
 /// A peer that takes no entry in this time, plus that for the installation, loses its backlog.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The installation reads the whole database. It may take this many times as long as the transfer.
 const INSTALL_FACTOR: u32 = 2;
 /// The backlog ends after this many reviews at which the lag has not shrunk. One would be too few: the lag counts
@@ -73,7 +73,7 @@ impl Backlogs {
     pub fn begin_catch_up(&mut self, cx: &Context, peer: u64) {
         let Some(backlog) = self.peers.get_mut(&peer) else { return };
         let install_time = (cx.now - backlog.began) * INSTALL_FACTOR;
-        let period = install_time + PATIENCE;
+        let period = install_time + STALL_TIMEOUT;
         backlog.catch_up = Some(CatchUp {
             stage: Stage::Idle,
             installed_at: cx.now + install_time,

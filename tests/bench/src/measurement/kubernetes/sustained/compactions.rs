@@ -35,8 +35,8 @@ pub async fn compact_periodically(run: &Run) {
 
 async fn measure(run: &Run, revision: i64) -> Compaction {
     let (start, kills_before) = (run.now(), run.connections.kills());
-    let patience = run.plan.length.saturating_sub(start) + Duration::from_secs_f64(COMPACTION_SECS_MAX);
-    let outcome = timeout(patience, compact(run, revision)).await;
+    let time_limit = run.plan.length.saturating_sub(start) + Duration::from_secs_f64(COMPACTION_SECS_MAX);
+    let outcome = timeout(time_limit, compact(run, revision)).await;
     let error = outcome.unwrap_or_else(|_| Err("it had not ended after the run".into())).err();
     Compaction {
         start_secs: start.as_secs_f64(),
