@@ -99,7 +99,7 @@ impl Machine {
             Build::Checked => "suites/checked",
             Build::Release => "suites/release",
             Build::CheckedStatic => "suites/checked-static",
-            Build::Static => "one-piece",
+            Build::Static => "static",
             Build::Arm64 => "arm64",
         })
     }

@@ -102,7 +102,15 @@ pub fn figures() -> Vec<Suite> {
             ),
         suite("limits", "figures: Quorate breaks no earlier than etcd as disks, links, resources or crowds get worse")
             .only_by_name()
-            .needs(&[Root, Disk, Program("nft"), Program("openssl"), Installed("references"), Installed("limits")])
+            .needs(&[
+                Root,
+                Disk,
+                Program("nft"),
+                Program("cc"),
+                Program("openssl"),
+                Installed("references"),
+                Installed("limits"),
+            ])
             .full(
                 Alone,
                 "{release}/bench limits --server Quorate={release}/etcd --server etcd={cache}/references/3.7/etcd \\
