@@ -66,7 +66,7 @@ def settings_that_cannot_start(machines: Machines) -> None:
         check(re.search(f"m1 .* {reason}", printed) and printed.count("keeps its former settings") == 2, printed)
         check("root has another password" in printed, printed)
         check(machines.state()[2:4] == others, "the settings have reached a member that would fail with them at its next boot")
-        machines.sh("sed -i '/nowhere/d; s/127.0.0.1:22/127.0.0.1:2381/' prod/members/*/etcd.yml")
+        machines.sh("sed -i '/nowhere/d; s/:22\\b/:2381/' prod/members/*/etcd.yml")
     machines.sh(f"{set_password} <prod/operator/root-password")
     check(machines.sh(DELIVER).count("up to date") == 2, "a working member was restarted")
 
