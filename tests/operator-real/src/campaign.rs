@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use nonpoison::Mutex;
 use operator::{Abilities, Action, Program, expected_events, format_actions, generate, shrink};
-use parking_lot::Mutex;
 
 use crate::isolated::{self, Counts, Verdict};
 use crate::options::{Extent, Options};

@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use nonpoison::Mutex;
 use operator::{ClientEvent, LEASE_TTL, MACHINES_MAX, Machine, Service};
-use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::gateway::{Gateway, encode, number};

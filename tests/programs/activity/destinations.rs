@@ -2,7 +2,7 @@
 
 use super::{PATIENT, Setup, metric, parse, status, verify};
 use crate::common::{Server, get, put, until};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::io::{BufRead, BufReader};
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;

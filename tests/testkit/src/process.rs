@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use nonpoison::{Condvar, Mutex};
 use regex::Regex;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
@@ -71,7 +71,7 @@ impl Gathered {
         let mut bytes = self.bytes.lock();
         while !pattern.is_match(&String::from_utf8_lossy(&bytes.0)) && !bytes.1 {
             let Some(left) = deadline.checked_duration_since(Instant::now()) else { return };
-            self.more.wait_for(&mut bytes, left);
+            bytes = self.more.wait_timeout(bytes, left);
         }
     }
 }

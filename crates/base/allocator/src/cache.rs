@@ -1,17 +1,12 @@
 //! The free blocks that each thread keeps, and their sum.
 
-#![expect(
-    clippy::disallowed_types,
-    reason = "this runs inside the allocator, and parking_lot allocates when a thread waits"
-)]
-
 use crate::counted::Counted;
 use crate::{CLASSES, Class, poison};
+use nonpoison::{Mutex, MutexGuard};
 use std::alloc::GlobalAlloc;
 use std::cell::Cell;
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The most that a thread keeps of each class; less than 2 MiB in all. The number of blocks is limited too, because each
 /// block keeps its page from going back to the system.
@@ -60,7 +55,7 @@ pub(crate) fn close() {
 }
 
 fn lock() -> MutexGuard<'static, AtomicPtr<Cache>> {
-    FIRST.lock().unwrap_or_else(PoisonError::into_inner)
+    FIRST.lock()
 }
 
 fn capacity(class: Class) -> usize {

@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 
 use crate::names::NAMES;
 use crate::terms::{Action, Terms, Value};

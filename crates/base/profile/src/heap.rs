@@ -3,17 +3,13 @@
 //!
 //! The process uses the C library's allocator because mimalloc took 1.7 to 2.3 times the memory.
 
-#![expect(
-    clippy::disallowed_types,
-    reason = "this runs inside the allocator, and parking_lot allocates when a thread waits"
-)]
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 
+use nonpoison::Mutex;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use allocator::Cached;
 pub use allocator::allocated_bytes;
@@ -305,7 +301,7 @@ fn remove_sample(address: usize) {
 
 /// Locks the samples for `operation`. Returns `None` if this thread already runs code of the profiler.
 fn with_samples<T>(operation: impl FnOnce(&mut Samples) -> T) -> Option<T> {
-    without_sampling(|| operation(&mut SAMPLES.lock().unwrap_or_else(PoisonError::into_inner)))
+    without_sampling(|| operation(&mut SAMPLES.lock()))
 }
 
 /// Whether this thread runs code of the profiler.

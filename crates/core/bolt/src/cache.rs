@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 
 use crate::ids::{IdHasher, mix};
 use crate::page::Page;

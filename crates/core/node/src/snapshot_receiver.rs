@@ -13,7 +13,7 @@ use std::sync::Arc;
 use disk::{Disk, File, Open};
 use gotext::human_bytes;
 use integrity::Admission;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use wal::aside::Reason;
 use wal::{MemberDir, SnapFiles};
 

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use mvcc::{Bucket, EntryId, HashRule, View};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb as pb;
 
 use crate::alarm::Alarms;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 use crate::failure::Action;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 /// A store that has never answered gets a shorter timeout, because its address is probably wrong.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);

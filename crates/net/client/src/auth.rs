@@ -3,7 +3,7 @@
 //! A client with credentials logs in before its first call, and again when the server rejects the token. Only one login
 //! runs at a time; calls that need its result wait for it.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::errors::ClientError;
 use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;

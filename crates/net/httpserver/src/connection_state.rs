@@ -1,7 +1,7 @@
 //! The state of a connection that its calls, its keepalive and the connection limiter share.
 
 use memory_budget::{Account, CallerId, Ledger};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

@@ -1,7 +1,7 @@
 //! Pings and shutdown of a connection.
 
 use crate::{ConnectionOptions, ConnectionState};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;

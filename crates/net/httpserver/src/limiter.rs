@@ -4,7 +4,7 @@
 
 use crate::ConnectionState;
 use memory_budget::CallerId;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::pin::pin;

@@ -1,6 +1,6 @@
 //! Wakes the calls of a connection. The task of the connection polls them all, each only if it was woken.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};

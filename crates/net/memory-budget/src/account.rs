@@ -4,7 +4,7 @@ use crate::book::{Book, Kind};
 use crate::rule::Need;
 use crate::{CallerId, Ledger, SMALL_BYTES};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};

@@ -25,7 +25,7 @@ pub use stall::Stall;
 pub use tally::{Count, Tally};
 
 use self::book::Book;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

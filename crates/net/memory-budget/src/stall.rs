@@ -2,7 +2,7 @@
 
 use crate::{Account, Claim};
 use futures_util::task::AtomicWaker;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! Counts a resource for each caller.
 
 use crate::CallerId;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
 

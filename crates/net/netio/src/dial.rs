@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use gotext::{io_error_text, strip_port};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use rustix::net::sockopt;
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::sync::watch;

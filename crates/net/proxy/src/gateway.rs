@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 
 /// The timeout for connecting to an endpoint.

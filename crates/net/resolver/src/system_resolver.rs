@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use crate::stub_resolver::{HOSTS, LookupError, RESOLV_CONF, StubResolver};
 

@@ -13,7 +13,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::time::Instant;
 
 use crate::http_client::HttpClient;

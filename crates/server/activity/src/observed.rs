@@ -6,7 +6,7 @@ use super::describe::{Body, Description, Rpc};
 use super::top::Cost;
 use access::{CallerId, Credentials};
 use audit::{Event, KeyAccess, Kind, Level, Outcome};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use proto::errors::ClientError;
 use std::borrow::Cow;
 use std::net::SocketAddr;

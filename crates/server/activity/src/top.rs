@@ -5,7 +5,7 @@
 
 use access::CallerId;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::{Load, SlowRequest, TopResponse};
 use std::borrow::Borrow;
 use std::cmp::Reverse;

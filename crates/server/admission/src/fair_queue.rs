@@ -1,6 +1,6 @@
 //! A job queue that serves names in turn: a flood of jobs under one name delays only that name.
 
-use parking_lot::{Condvar, Mutex};
+use nonpoison::{Condvar, Mutex};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Jobs by the name they are for.
@@ -65,7 +65,7 @@ impl<T> FairQueue<T> {
             if let Some(job) = state.take() {
                 return Some(job);
             }
-            self.changed.wait(&mut state);
+            state = self.changed.wait(state);
         }
     }
 

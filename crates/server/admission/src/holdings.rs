@@ -3,7 +3,7 @@
 use crate::Overload;
 use fnv::FnvHashMap;
 use memory_budget::{Account, CallerId, Charge, Count, Tally};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::Holding;
 use std::collections::VecDeque;
 use std::time::Duration;

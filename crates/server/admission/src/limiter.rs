@@ -4,7 +4,7 @@ use super::request::Cost;
 use super::semaphore::{Capacity, FairSemaphore};
 pub use super::values::Limit;
 use memory_budget::CallerId;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

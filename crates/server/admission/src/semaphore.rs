@@ -1,7 +1,7 @@
 //! A semaphore that serves callers in turn, and the requests of one caller in their order.
 
 use memory_budget::CallerId;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::oneshot;

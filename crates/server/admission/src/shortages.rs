@@ -1,7 +1,7 @@
 //! Records which callers have recently hit a limit, for the diagnosis.
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::Shortage;
 pub use proto::quoratepb::shortage::Cause;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Limits how fast snapshots are read while clients write. At full speed, a snapshot keeps the disk and a processor so
 //! busy that syncs of the log take several times as long.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 

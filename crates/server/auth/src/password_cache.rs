@@ -2,7 +2,7 @@
 //! password, and include the stored hash, so that a changed password no longer matches.
 
 use super::random::Random;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use ring::hmac;
 use std::collections::HashSet;
 

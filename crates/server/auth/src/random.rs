@@ -1,6 +1,6 @@
 //! Unpredictable random numbers for salts, keys and tokens.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 use ring::rand::{SecureRandom, SystemRandom};

@@ -2,7 +2,7 @@
 //! each member remembers when a user was deleted or got another password, and rejects older tokens. Changes that this
 //! member has not seen, since it started later or received a snapshot, count as having happened at that moment.
 
-use parking_lot::RwLock;
+use nonpoison::RwLock;
 use std::collections::HashMap;
 
 /// Beyond this number of users a revocation applies to all of them.

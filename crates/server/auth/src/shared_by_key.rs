@@ -1,6 +1,6 @@
 //! Values that are shared by all users of a key, and that exist only while they are in use.
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::Deref;

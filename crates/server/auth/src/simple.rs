@@ -3,7 +3,7 @@
 //! cluster version is 3.4. Each member keeps a token for a time after its last use there.
 
 use super::random::Random;
-use parking_lot::{RwLock, RwLockWriteGuard};
+use nonpoison::{RwLock, RwLockWriteGuard};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;

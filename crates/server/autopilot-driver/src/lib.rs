@@ -16,7 +16,7 @@ use futures_util::future::{join_all, select_ok};
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::{Event, SettingsReader};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{ConflictFacts, SizeFacts};

@@ -4,7 +4,7 @@ use super::Caller;
 use client::Client;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use config::{Config, host_name};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::{StatusRequest, StatusResponse};
 use state::members::Member;
 use std::collections::HashMap;

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use base64::Engine;
 use futures_util::{StreamExt, stream};
 use member::failure::status;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};

@@ -3,7 +3,7 @@
 use config::Config;
 use diagnosis::latency::{Latency, RequestCounts};
 use member::context::MemberContext;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::LatencyFacts;
 use std::sync::Arc;
 use telemetry::metrics::{Metrics, Op};

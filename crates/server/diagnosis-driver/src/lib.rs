@@ -26,7 +26,7 @@ use futures_util::future::{BoxFuture, join_all};
 use integrity_driver::IntegrityDriver;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use peer::WriteProof;
 use proto::quoratepb::{Attempt, CertificateFacts, ConflictFacts, ServiceFacts, Setting, SizeFacts};
 use proto::reports::{ClusterFacts, LinkFacts, MemberFacts, MemberReadiness};

@@ -4,7 +4,7 @@ use crate::Doctor;
 use diagnosis::facts::OTHER_CLUSTER;
 use diagnosis::timeline::millis;
 use futures_util::future::{join_all, select_ok};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;

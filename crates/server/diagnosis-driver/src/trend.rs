@@ -2,7 +2,7 @@
 
 use diagnosis::timeline::millis;
 use member::context::MemberContext;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::DiskFacts;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use wal::MemberDir;
 
 /// An idle member applies nothing, so a file also counts as foreign if the member has not opened it after this many

@@ -29,7 +29,7 @@ use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::verdict;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::reports::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::{MemberDir, WalError};

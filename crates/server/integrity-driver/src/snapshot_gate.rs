@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use integrity::{Admission, Senders};
-use parking_lot::{Condvar, Mutex};
+use nonpoison::{Condvar, Mutex};
 use tokio::sync::Notify;
 
 use crate::IntegrityDriver;
@@ -36,8 +36,7 @@ impl SnapshotGate {
         let is_open = |round: &mut Option<(Instant, Senders)>| {
             round.as_ref().is_none_or(|(began, senders)| *began < arrived || senders.uncompared.contains(&sender))
         };
-        let mut round = self.last_round.lock();
-        self.round_ended.wait_while_for(&mut round, is_open, WAIT_MAX);
+        let round = self.round_ended.wait_timeout_while(self.last_round.lock(), WAIT_MAX, is_open);
         round.clone().map(|(_, senders)| senders).unwrap_or_default()
     }
 }

@@ -10,7 +10,7 @@ use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
 use node::loops::{DriverOutput, End, LogMessage, OldLogMessage, flush_node};
 use node::{Event, LinkCheck, Node, Role, Status, VersionReport};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
 use std::sync::Arc;

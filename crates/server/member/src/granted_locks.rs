@@ -1,7 +1,7 @@
 //! The keys of locks and elections that this member has recently granted to the calls that created them. No cleanup of
 //! such a key is pending, so its holder can ask again without a write, as in etcd.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::BTreeSet;
 
 /// A key that is forgotten only costs that write.

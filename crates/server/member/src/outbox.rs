@@ -5,7 +5,7 @@ use crate::active_calls::ActiveCalls;
 use crate::context::MemberContext;
 use crate::replies::{Reply, TICKETS_AT_ONCE};
 use node::{Event, NodeResponse, Ticket};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use proto::errors::ClientError;
 use std::ops::Range;
 use std::sync::Arc;

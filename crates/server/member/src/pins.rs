@@ -6,7 +6,7 @@
 //! defragmentation waits for it.
 
 use mvcc::View;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -6,7 +6,7 @@
 
 use fnv::FnvHashMap;
 use node::{NodeResponse, Ticket};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use state::ApplyError;
 use std::future::Future;
 use std::pin::Pin;

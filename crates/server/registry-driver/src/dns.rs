@@ -3,7 +3,7 @@
 use crate::ServicesError;
 use crate::datagrams::{self, DatagramSocket};
 use config::DnsConfig;
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use nonpoison::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use registry::dns::{Options, ResponseKind, Transport, Zones};

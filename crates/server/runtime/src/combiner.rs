@@ -9,15 +9,10 @@
 //!
 //! A thread that calls [`Combiner::run`] must hold no lock that the worker may take.
 
-#![expect(
-    clippy::disallowed_types,
-    reason = "parking_lot yields the CPU if a lock is taken, which is slow on a busy machine"
-)]
-
 use super::clock::Clock;
 use crate::exit;
+use nonpoison::{Condvar, Mutex, MutexGuard};
 use std::io::Write as _;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Turns after which a submitter leaves the rest to the owner.
@@ -101,7 +96,7 @@ impl<T> Default for Combiner<T> {
 
 impl<T> Combiner<T> {
     fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Queues an item. The caller must call [`Combiner::run`] or [`Combiner::wake`] afterwards, once for all that it
@@ -168,7 +163,7 @@ impl<T> Combiner<T> {
 
     /// Makes this thread the owner until the worker ends. Calls `after` after each turn that this thread takes.
     pub fn serve(&self, worker: Box<dyn Worker<T>>, clock: Clock, after: impl Fn()) {
-        *self.worker.lock().unwrap_or_else(PoisonError::into_inner) = Some(worker);
+        *self.worker.lock() = Some(worker);
         let mut state = self.lock();
         loop {
             self.take_turns(state, 1, Runner::Owner, |_| true);
@@ -186,7 +181,7 @@ impl<T> Combiner<T> {
                 let until = if state.busy { Duration::MAX } else { state.due };
                 state.sleeps_until = Some(until);
                 let left = until.saturating_sub(now);
-                state = self.wakeup.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+                state = self.wakeup.wait_timeout(state, left);
                 state.sleeps_until = None;
             }
         }
@@ -206,7 +201,7 @@ impl<T> Combiner<T> {
         let mut items = std::mem::take(&mut state.items);
         drop(state);
         let _guard = ExitOnPanic;
-        let mut slot = self.worker.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.worker.lock();
         let Some(worker) = slot.as_mut() else { return };
         loop {
             let next = worker.turn(&mut items, runner);

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::LazyLock;
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::watch;
 

@@ -1,6 +1,6 @@
 //! A value that is computed for one caller at a time, and shared with those who have waited meanwhile.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -3,7 +3,7 @@
 use super::tcp;
 use config::{Url, go_io_text};
 use netio::Accepted;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::BTreeSet;
 use std::io;

@@ -3,7 +3,7 @@
 use super::*;
 use config::{Loaded, NoFiles};
 use http_body_util::BodyExt;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tower::ServiceExt;
 
 struct FakeStatus {

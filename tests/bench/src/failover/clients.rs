@@ -4,7 +4,7 @@ use super::members::client_url;
 use crate::BoxError;
 use crate::grpc::Connection;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,

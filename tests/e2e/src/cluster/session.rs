@@ -1,7 +1,7 @@
 //! The credentials of a client: its token is sent with each call, and renewed if a member refuses it. Members that
 //! joined later may refuse a token, but never one that was issued just before.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::AuthenticateRequest;
 use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use rng::Rng;
 
 pub struct FaultyStore(Mutex<Contents>);

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use serde_json::Value;
 
 pub use v2::Comparison;

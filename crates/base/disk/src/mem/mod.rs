@@ -11,7 +11,7 @@ mod file;
 mod sparse;
 mod tree;
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use archive::{
 use bytes::Bytes;
 use disk::{Disk, MemDisk};
 use mvcc::SnapshotSource;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 use proto::raftpb::{Entry, HardState};

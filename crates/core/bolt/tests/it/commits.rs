@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bolt::{Db, FreePages, Journal, Options, PlannedCommit};
 use bytes::Bytes;
 use disk::MemDisk;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use testkit::Rng;
 use testkit::events::{Events, happened_if};
 

@@ -10,7 +10,7 @@ use crate::common::{Model, assert_sound, content, options};
 use bolt::{Db, Options};
 use bytes::Bytes;
 use disk::MemDisk;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {

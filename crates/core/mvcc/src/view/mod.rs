@@ -16,7 +16,7 @@ use std::borrow::Borrow;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use crate::error::{Error, Result};
 use crate::revision::Revision;

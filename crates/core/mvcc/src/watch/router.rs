@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use super::watcher_index::{WatchTarget, WatcherIndex};
 use crate::event::EventBatch;

@@ -165,7 +165,7 @@ fn held_cost(output: &StreamResponse) -> usize {
 mod tests {
     use std::sync::Arc;
 
-    use parking_lot::Mutex;
+    use nonpoison::Mutex;
 
     use super::*;
     use crate::watch::stored::StoredPlan;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::fake::{Fake, Script, config, dead};
 use client::{Client, Config, Error, keep_alive_once, methods};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::{Event, KeyValue};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

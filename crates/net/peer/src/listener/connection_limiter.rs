@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use parking_lot::MutexGuard;
+use nonpoison::MutexGuard;
 
 use crate::transport::TransportContext;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use parking_lot::MutexGuard;
+use nonpoison::MutexGuard;
 use tokio::sync::{mpsc, watch};
 
 use super::response::{self, Response};

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::raftpb::Message;
 use tokio::sync::Notify;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use netio::Accepted;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::Member;
 use proto::raftpb::Message;
 use tokio::sync::Notify;

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use netio::Accepted;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::Member;
 use proto::raftpb::Message;
 use state::Version;

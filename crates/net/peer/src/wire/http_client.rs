@@ -15,7 +15,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::reports::link_facts::Cause;
 use tls::RefusedCertificate;
 use tokio::time::Instant;

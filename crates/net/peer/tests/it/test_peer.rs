@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use nonpoison::{Condvar, Mutex};
 use peer::*;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
 use proto::raftpb::Message;
@@ -69,7 +69,7 @@ impl TestHost {
             }
             let left = deadline.checked_duration_since(Instant::now());
             let left = left.unwrap_or_else(|| panic!("waited in vain for: {what}"));
-            self.changed.wait_for(&mut recorded, left);
+            recorded = self.changed.wait_timeout(recorded, left);
         }
     }
 

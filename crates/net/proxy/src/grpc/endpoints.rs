@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use memory_budget::Account;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::MemberListResponse;

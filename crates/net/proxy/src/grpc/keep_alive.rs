@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::streams;
 use futures_util::{Stream, StreamExt};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::ResponseHeader;
 
 use super::relay::response_header;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use client::{Client, Config, Error};
 use futures_util::future::join_all;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::errors::ClientError;
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use http::HeaderMap;
 use memory_budget::Ledger;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tonic::Code;
 
 use proto::calls::{Method, Row};

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{Shared, WeakShared};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::request_op::Request;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, KeepAlive, methods};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseRevokeRequest, Member, MemberListResponse, PutRequest, RangeRequest, WatchCreateRequest,
 };

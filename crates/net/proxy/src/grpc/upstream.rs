@@ -17,7 +17,7 @@ use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
 use tokio::sync::mpsc;

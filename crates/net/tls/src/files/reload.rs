@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
+use nonpoison::{Mutex, RwLock};
 
 use crate::error::SetupError;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::sync::Notify;
 
 /// The handshakes of a listener.

@@ -11,7 +11,7 @@ use self::destination::Destination;
 use self::writer::Writer;
 use audit::{Event, Level, OnFailure, Outcome, Policy, Request, SHORT_LINE_BYTES};
 use config::{AuditConfig, go_io_text};
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use nonpoison::{Condvar, Mutex, MutexGuard};
 use proto::quoratepb::AuditStatusResponse;
 use std::collections::VecDeque;
 use std::io;
@@ -231,7 +231,7 @@ impl AuditLog {
         let mut queue = self.shared.queue();
         queue.is_stopping = true;
         self.shared.has_lines.notify_one();
-        self.shared.has_stopped.wait_while_for(&mut queue, |queue| !queue.has_stopped, STOP_TIMEOUT);
+        let queue = self.shared.has_stopped.wait_timeout_while(queue, STOP_TIMEOUT, |queue| !queue.has_stopped);
         if !queue.has_stopped {
             let lost = (queue.lines.len() + queue.taken.map_or(0, |(lines, _)| lines)) as u64 + queue.unreported;
             logging::error("failed to write the end of the audit log", &[("lost-lines", lost.into())]);

@@ -13,7 +13,7 @@ use crate::TokenOptionsError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keys::{Signer, Verifier};
-use parking_lot::RwLock;
+use nonpoison::RwLock;
 use proto::errors::ClientError;
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use archive::{Marks, Status};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::ArchiveStatusResponse;
 
 use super::Destination;

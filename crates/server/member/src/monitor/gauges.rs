@@ -1,7 +1,7 @@
 //! Values for the metrics page that no view and no status holds.
 
 use crate::pins::Pins;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};

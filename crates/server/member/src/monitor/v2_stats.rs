@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use proto::raftpb::{Message, MessageType};
 
 /// The number of messages that a rate is computed from, and the age of the last one beyond which the rate is zero.

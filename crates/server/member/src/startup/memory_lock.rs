@@ -4,7 +4,7 @@
 //! disk can't end the process with SIGBUS.
 
 use disk::{File, Lock};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use rustix::mm::{MapFlags, MremapFlags, ProtFlags, mlock, mmap, mremap, munmap};
 use std::ffi::c_void;
 use std::io;

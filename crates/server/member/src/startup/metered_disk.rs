@@ -3,7 +3,7 @@
 
 use super::memory_lock::LockedPages;
 use disk::{Disk, File, Lock, Metadata, Open, RealDisk};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::report::{self, ReportRequest};
 use crate::context::MemberContext;
 use bytes::Bytes;
 use config::{PrefixMetricsConfig, ShowPrefixes};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::quoratepb::PrefixUsage;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The window in which writes are counted: the revisions that the store had in the last seconds.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 

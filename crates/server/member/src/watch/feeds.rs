@@ -4,7 +4,7 @@
 
 use mvcc::EventBatch;
 use mvcc::watch::{Missed, QuietRange, Route, Router};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;

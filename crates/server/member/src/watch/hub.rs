@@ -11,7 +11,7 @@ use mvcc::View;
 use mvcc::watch::{
     CallerNumber, ColdValues, Hub, HubConfig, HubStats, QueueMemory, Route, StreamId, StreamResponse, SyncError,
 };
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use mvcc::watch::{Interest, Route};
 use mvcc::{Event, EventBatch};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;

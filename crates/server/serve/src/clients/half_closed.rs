@@ -14,7 +14,7 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use hyper::service::Service;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use httpserver::ConnectionState;

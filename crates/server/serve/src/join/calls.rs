@@ -6,7 +6,7 @@ use crate::{ConfigError, OpenListener, ServeError};
 use datadir::joining::{CALL_WINDOW, PeerCall};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use peer::StreamRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -178,7 +178,7 @@ mod tests {
     use tracing::metadata::Kind;
 
     /// Collects the message and the fields of events.
-    struct Collect(parking_lot::Mutex<Vec<(LogLevel, String, String)>>);
+    struct Collect(nonpoison::Mutex<Vec<(LogLevel, String, String)>>);
 
     impl Subscriber for &'static Collect {
         fn enabled(&self, _: &Metadata<'_>) -> bool {
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn events_become_log_messages() {
-        let collect: &'static Collect = Box::leak(Box::new(Collect(parking_lot::Mutex::default())));
+        let collect: &'static Collect = Box::leak(Box::new(Collect(nonpoison::Mutex::default())));
         tracing::subscriber::with_default(collect, || {
             tracing::info!("compact-revision" = 7, "peer-urls" = ?["http://a:1", "b"], took = ?std::time::Duration::from_millis(3), "finished {}", "it");
             tracing::error!(fatal = true, error = %"no disk", "failed to save");

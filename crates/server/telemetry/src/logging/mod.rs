@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use self::output::{Output, Record};
 use config::{LogFormat, LogLevel, Notice, Severity};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 pub use args::arguments;
 pub use output::take_dropped_lines;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use config::LogLevel;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use nonpoison::{Condvar, Mutex, MutexGuard};
 
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 /// How long a thread waits for its line.
@@ -93,28 +93,28 @@ impl Output {
     }
 
     pub fn await_written(&self) {
-        let mut queue = self.0.queue.lock();
-        let is_written = self.0.wait(&mut queue, WAIT_MAX);
+        let (mut queue, is_written) = self.0.wait(WAIT_MAX);
         queue.delayed_at = (!is_written).then(Instant::now);
     }
 
     /// Waits until all lines so far are written, at most for `timeout`.
     pub fn flush(&self, timeout: Duration) {
-        self.0.wait(&mut self.0.queue.lock(), timeout);
+        drop(self.0.wait(timeout));
     }
 }
 
 impl Shared {
-    /// Returns whether the lines so far were written in time.
-    fn wait(&self, queue: &mut MutexGuard<'_, Queue>, timeout: Duration) -> bool {
+    /// Returns the queue, and whether the lines so far were written in time.
+    fn wait(&self, timeout: Duration) -> (MutexGuard<'_, Queue>, bool) {
+        let queue = self.queue.lock();
         let last = queue.pushed;
-        self.has_written.wait_while_for(queue, |queue| queue.written < last, timeout);
-        queue.written >= last
+        let queue = self.has_written.wait_timeout_while(queue, timeout, |queue| queue.written < last);
+        let is_written = queue.written >= last;
+        (queue, is_written)
     }
 
     fn write_next(&self, work: &mut impl FnMut(Work<'_>)) {
-        let mut queue = self.queue.lock();
-        self.has_records.wait_while(&mut queue, |queue| queue.records.is_empty());
+        let mut queue = self.has_records.wait_while(self.queue.lock(), |queue| queue.records.is_empty());
         let Some(record) = queue.records.pop_front() else { return };
         drop(queue);
         work(Work::Write(&record));

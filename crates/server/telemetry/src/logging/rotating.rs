@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::zone;
 use config::Rotation;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 const MODE: u32 = 0o600;
 const DAY: Duration = Duration::from_secs(24 * 3600);

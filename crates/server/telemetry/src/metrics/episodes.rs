@@ -1,6 +1,6 @@
 //! Samples of what has gone wrong for clients, on their way from the client threads to the diagnosis.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::reports::Episode;
 
 /// For each kind, between two calls of [`ClientEpisodes::take`].

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use super::Page;
 use super::buckets::{Buckets, FROM_1MS_TO_8S, FROM_100US_TO_52S};

@@ -6,7 +6,7 @@ use super::buckets::{Buckets, FROM_100MS_TO_51S, FROM_100US_TO_3S};
 use super::text::{self, MetricType, label};
 use crate::logging::lines;
 use ::peer::{Observer, Sender};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;

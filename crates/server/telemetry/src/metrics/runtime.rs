@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::runtime::Handle;
 
 use super::Page;

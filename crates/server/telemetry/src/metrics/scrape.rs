@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::text::{self, MetricType, label};
 use super::{Page, V2Store};
 use config::{Gates, Maturity};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 /// Generates the structure and its rendering from one list.
 macro_rules! gauges {

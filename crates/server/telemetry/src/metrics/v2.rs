@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use super::Page;
 use super::buckets::FROM_500US_TO_2S;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, File, Lock, Metadata, Open, RealDisk};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 const BLOCK_BYTES: usize = 4096;
 

@@ -6,7 +6,7 @@ use super::fuse::Files;
 use crate::BoxError;
 use disk::{Fault, MemDisk, Operation};
 use fuser::{BackgroundSession, Config, MountOption};
-use parking_lot::{Condvar, Mutex};
+use nonpoison::{Condvar, Mutex};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,7 +46,7 @@ impl SharedSyncState {
             if state.dark || left.is_zero() {
                 return !state.dark;
             }
-            self.changed.wait_for(&mut state, left);
+            state = self.changed.wait_timeout(state, left);
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::BoxError;
 use crate::cluster::member::MemberAddress;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::IpAddr;

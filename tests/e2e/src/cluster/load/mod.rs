@@ -8,7 +8,7 @@ pub mod watcher;
 use self::history::History;
 use self::linear::{Action, Value};
 use super::client::MemberClient;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, compare};
 use proto::mvccpb::KeyValue;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bolt::{Db, Options};
 use disk::{Disk, File, Lock, MemDisk, Metadata, Open};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 
 use super::PATH;
 use super::image::PAGE;

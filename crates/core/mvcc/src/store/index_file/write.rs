@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bolt::{Db, Journal, PlannedCommit};
 use bytes::Bytes;
 use disk::{Disk, Open};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 
 use super::blocks::BlockWriter;
 use super::{COMMIT, FORMAT, KEY, KEYS_END, PAGES_PER_CHANGE, Weights, entry, next_path, remove};

@@ -10,7 +10,7 @@ use client::Config;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, WatchRequest, WatchResponse,

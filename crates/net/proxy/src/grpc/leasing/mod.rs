@@ -17,7 +17,7 @@ use bytes::Bytes;
 use client::{Client, keep_alive_once, methods};
 use futures_util::future::ready;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::compare::{CompareResult, TargetUnion};

@@ -1,7 +1,7 @@
 //! The memory of a member's watch response while it arrives. A revision is passed on only when it is complete.
 
 use memory_budget::Charge;
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::sync::Notify;
 
 /// The charge follows in such steps.

@@ -15,7 +15,7 @@ mod queue;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 

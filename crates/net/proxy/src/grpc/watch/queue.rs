@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::Stream;
 use memory_budget::{Account, Charge, SMALL_BYTES};
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
 use proto::mvccpb::Event;

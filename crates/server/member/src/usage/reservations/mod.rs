@@ -12,7 +12,7 @@ use admission::request::KvRequest;
 use admission::rules::PrefixQuota;
 use bytes::Bytes;
 use mvcc::{Image, View};
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp};
 use std::collections::{BTreeMap, VecDeque};

@@ -1,6 +1,6 @@
 //! One connection to a machine, through the system's `ssh`. `agent.sh` is the other end, and describes the protocol.
 
-use parking_lot::Mutex;
+use nonpoison::Mutex;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};

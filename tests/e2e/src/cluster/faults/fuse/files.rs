@@ -4,7 +4,7 @@ use super::table::{OpenFile, Table};
 use crate::cluster::faults::disk::{SharedSyncState, Syncs};
 use disk::{Disk, MemDisk, Metadata, Open};
 use fuser::*;
-use parking_lot::{Mutex, MutexGuard};
+use nonpoison::{Mutex, MutexGuard};
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};

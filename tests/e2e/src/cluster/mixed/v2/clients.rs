@@ -5,7 +5,7 @@ use super::same_trees;
 use crate::BoxError;
 use crate::v2::Response;
 use crate::v2::tree::{ask, index};
-use parking_lot::{Mutex, RwLock};
+use nonpoison::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
