@@ -22,7 +22,7 @@ pub fn forget_own_package(command: &mut Command) {
     }
 }
 
-/// Returns what Cargo prints, or its complaint as the error.
+/// Returns what Cargo prints, or its error output as the error.
 pub fn output(arguments: &[&str]) -> Result<String, BoxError> {
     let output = command().args(arguments).output()?;
     if !output.status.success() {

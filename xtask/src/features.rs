@@ -1,5 +1,5 @@
 //! Checks that `cargo test -p CRATE` resolves the same features as `cargo test --workspace`. Otherwise a change between
-//! the two commands compiles libraries, and all that uses them, a second time. The package `features` evens them out.
+//! the two commands compiles libraries, and all that uses them, a second time. The package `features` makes them equal.
 
 use crate::{BoxError, cargo};
 use std::collections::BTreeSet;

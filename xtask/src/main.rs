@@ -29,7 +29,7 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
         ["test", options @ ..] => match test::run(options) {
-            // The report has said why.
+            // The report has already printed the reason.
             Ok(false) => return ExitCode::FAILURE,
             outcome => outcome.map(drop),
         },

@@ -37,7 +37,7 @@ const TEXTS: [(&str, &[&str]); 7] = [
 
 /// The values to try, which are none for an excluded flag. The server may refuse some, alone or beside other flags.
 ///
-/// Errs for a flag with text that is neither excluded nor has examples.
+/// Fails for a flag with text that is neither excluded nor has examples.
 pub fn flag_values(name: &str, kind: FlagType) -> Result<Vec<String>, String> {
     let mut patterns = EXCLUDED.iter().flat_map(|(_, patterns)| *patterns);
     if patterns.any(|pattern| matches(pattern, name)) {

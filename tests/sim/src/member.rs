@@ -115,7 +115,7 @@ pub struct Host {
     pub data: HostData,
     /// Whether the disk has a capacity limit.
     pub disk_is_limited: bool,
-    /// The number of starts. Events scheduled for an earlier one are void.
+    /// The number of starts. Events scheduled for an earlier one are ignored.
     pub incarnation: u32,
     pub running: Option<Running>,
     pub lifecycle: Lifecycle,

@@ -197,7 +197,7 @@ impl Process {
         self.out.wait(pattern, timeout);
     }
 
-    /// Waits for its end, at most so long.
+    /// Waits for the process to end, for at most `timeout`.
     pub fn wait(&mut self, timeout: Duration) -> Result<Option<ExitStatus>, String> {
         let deadline = Instant::now() + timeout;
         loop {

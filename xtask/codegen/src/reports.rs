@@ -7,7 +7,8 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 pub const PACKAGE: &str = "quoratepb";
 
-/// Each with the number of its last field in `proto::quoratepb`. A message that contains one of them belongs here too.
+/// The messages that are generated twice, each with the number of its last field in `proto::quoratepb`. A message that
+/// contains one of them belongs here too.
 const MESSAGES: [(&str, i32); 12] = [
     ("AutopilotStatusResponse", 8),
     ("ClusterFacts", 8),

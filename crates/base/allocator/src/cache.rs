@@ -44,13 +44,14 @@ pub(crate) fn cached_bytes() -> usize {
     std::iter::successors(follow(&first), |cache| follow(&cache.next)).map(bytes).sum()
 }
 
-/// Gives the calling thread's cache its room, once. Returns false if the thread is ending, and does without.
+/// Gives the calling thread's cache its room, once. Returns false if the thread is ending, in which case it gets no
+/// cache.
 pub(crate) fn open() -> bool {
     OPEN.try_with(|_| ()).is_ok()
 }
 
 pub(crate) fn close() {
-    // It errs only if the thread is ending, which closes its cache too.
+    // This fails only if the thread is ending, which closes its cache too.
     let _ending = OPEN.try_with(|open| open.set(None));
 }
 
@@ -68,7 +69,7 @@ impl Cache {
         Cache { lists, next: AtomicPtr::new(ptr::null_mut()) }
     }
 
-    /// Only for an open cache.
+    /// The cache must be open.
     pub fn len(&self, class: Class) -> usize {
         capacity(class) - self.lists[class.0].room.load(Relaxed)
     }

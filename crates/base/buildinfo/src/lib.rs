@@ -1,6 +1,6 @@
 //! Identifies the build of a program: Quorate's own version and the commit.
 //!
-//! The version of the Cargo packages is another one: that of the etcd release that the programs stand in for.
+//! The version of the Cargo packages is different: it is that of the etcd release that the programs stand in for.
 //!
 //! Each program sets the commit when it starts. As a constant here, each new commit would recompile the libraries.
 

@@ -68,7 +68,8 @@ pub struct Command {
     pub deprecated: bool,
     /// For a group of commands: an unknown subcommand is an error. etcd's groups print their help and succeed.
     pub is_strict: bool,
-    /// A new command has a higher generation than its released siblings, so that it takes no abbreviation from them.
+    /// A new command has a higher generation than its released siblings, so that it does not make their abbreviations
+    /// ambiguous.
     pub generation: u8,
     /// `None` for a group of commands, which prints its help.
     pub run: Option<Run>,

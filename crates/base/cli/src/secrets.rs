@@ -12,9 +12,9 @@ const EXTENSIONS: [&str; 9] = ["key", "pem", "crt", "txt", "json", "pub", "conf"
 /// What a file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Secret {
-    /// It can be told from a path by its form.
+    /// A key, which can be distinguished from a path by its form.
     Key,
-    /// It can be any text.
+    /// A password, which can be any text.
     Password,
 }
 

@@ -51,7 +51,7 @@ pub struct Metadata {
     pub mode: u32,
 }
 
-/// Tells a file from a copy of it, and from a later file with its name. It lasts across reboots and renames.
+/// Distinguishes a file from a copy of it, and from a later file with its name. It lasts across reboots and renames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileId {
     pub inode: u64,

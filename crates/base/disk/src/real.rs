@@ -65,7 +65,7 @@ impl Disk for RealDisk {
     }
 
     fn aliases(&self, path: &Path) -> Vec<PathBuf> {
-        /// Linux gives up after as many.
+        /// The most symbolic links that are followed. Linux has the same limit.
         const LINKS_MAX: usize = 40;
         let target = |link: &PathBuf| Some(link.parent()?.join(fs::read_link(link).ok()?));
         let mut aliases: Vec<PathBuf> = std::iter::successors(Some(path.to_owned()), target).take(LINKS_MAX).collect();

@@ -16,7 +16,7 @@ use crate::registry::{PointError, Points, lock, parse_points};
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// For each read and write.
+/// The timeout of each read and write.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts a thread that serves at `address`.

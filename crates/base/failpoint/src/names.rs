@@ -1,6 +1,6 @@
 //! The names of all failpoints, which are etcd's except for `betweenScrubs`.
 
-/// Sorted.
+/// The names of all failpoints, in sorted order.
 pub const NAMES: [&str; 31] = [
     "afterCommit",
     "afterStartDBTxn",

@@ -8,7 +8,7 @@ use std::rc::Rc;
 const OPENING: &[u8] = b"<<<<<<< ";
 const CLOSING: &[u8] = b">>>>>>> ";
 
-/// Takes a file in pieces of any size.
+/// Scans a file for conflict marks. The file may arrive in pieces of any size.
 #[derive(Default)]
 pub struct ConflictMarks {
     ended_lines: u64,
@@ -39,7 +39,8 @@ impl ConflictMarks {
         self.opening_line.or(self.closing_line)
     }
 
-    /// The line at which a conflict begins. A value may be any text, such as a quoted mail, so it takes both marks.
+    /// The line at which a conflict begins. A value may be any text, such as a quoted mail, so only both marks together
+    /// count as a conflict.
     pub fn in_value(value: &[u8]) -> Option<u64> {
         let mut marks = ConflictMarks::default();
         marks.scan(value);

@@ -10,7 +10,7 @@ pub enum Format {
     Folder,
     Toml,
     Env,
-    /// Of Java.
+    /// Java's `.properties` format.
     Properties,
     /// The output of `etcdctl get -w json`.
     Etcd,
@@ -47,7 +47,7 @@ impl Format {
         Format::of_name(path)
     }
 
-    /// The format of a file with this name. Looks at no disk.
+    /// The format of a file with this name. Does not access the disk.
     pub(crate) fn of_name(path: &Path) -> Option<Format> {
         let name = path.file_name()?.to_string_lossy().to_lowercase();
         // The last known extension counts: `app.yaml.tmpl`, `.env.production`.

@@ -56,7 +56,7 @@ impl<'a> Guard<'a> {
         Some(format!("--prune under {shown} may delete the keys of {owners}"))
     }
 
-    /// Takes a key without the prefix.
+    /// Records a key, which is passed without the prefix.
     pub fn note(&mut self, key: &[u8]) {
         self.keys += 1;
         self.keys_seem_absolute &= key.starts_with(self.prefix) || key.starts_with(b"/");
@@ -66,7 +66,7 @@ impl<'a> Guard<'a> {
         }
     }
 
-    /// After all keys.
+    /// Returns a concern about the content. Call it after all keys have been recorded.
     pub fn content_concern(&self, gaps: &Gaps) -> Option<Concern> {
         let (text, is_fatal) = if let Some(place) = &gaps.conflict {
             return Some(Concern { text: format!("{place} has a conflict mark of a merge"), is_fatal: true });

@@ -43,10 +43,10 @@ pub struct Entry {
 pub enum Error {
     #[error("line {line}: {reason}")]
     Line { line: u64, reason: String },
-    /// About the file or folder as a whole.
+    /// An error about the file or folder as a whole.
     #[error("{0}")]
     Whole(String),
-    /// About a path within the folder.
+    /// An error about a path within the folder.
     #[error("{}: {reason}", quote_bytes(.path.as_os_str().as_encoded_bytes()))]
     Path { path: PathBuf, reason: String },
     #[error("{}", io_error_text(.0))]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Further lists are not remembered.
+/// The memory limit. Lists beyond it are not remembered.
 const BYTES_MAX: usize = 8 << 20;
 const OVERHEAD_BYTES: usize = 96;
 

@@ -10,7 +10,7 @@ pub const YAML_LAST: &str = "# End of export";
 pub const FIRST_FIELD: &str = "first";
 pub const LAST_FIELD: &str = "last";
 
-/// Only counts, because people sort and join files, and add keys at the end.
+/// Counts the marks without checking their positions, because people sort and join files, and add keys at the end.
 #[derive(Default)]
 pub struct Marks {
     pub first: u64,

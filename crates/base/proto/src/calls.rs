@@ -1,4 +1,4 @@
-//! What each gRPC call is and may do. `proto/calls.txt` is the table; server, proxy and client all go by it.
+//! What each gRPC call is and may do. `proto/calls.txt` is the table; server, proxy and client all follow it.
 
 #[path = "generated/calls.rs"]
 mod generated;

@@ -18,13 +18,13 @@ pub struct Converter {
     bytes_left: usize,
     /// The bytes that were converted.
     position: usize,
-    /// Those that have arrived after them.
+    /// The bytes that have arrived and are not converted yet.
     rest: Vec<u8>,
 }
 
 struct Open {
     message: &'static Message,
-    /// The position after it.
+    /// The position after the end of the message.
     end: usize,
     last_field: Option<&'static Field>,
 }

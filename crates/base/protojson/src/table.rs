@@ -37,7 +37,7 @@ impl Method {
 #[derive(Debug)]
 pub struct Message {
     pub name: &'static str,
-    /// In the order of their numbers.
+    /// The fields, in the order of their numbers.
     pub fields: &'static [Field],
 }
 
@@ -46,7 +46,8 @@ impl Message {
         MESSAGES.iter()
     }
 
-    /// Those of the service registry: with a mistyped `check`, an instance would be healthy for ever.
+    /// Whether unknown fields are errors. They are in the messages of the service registry: with a mistyped `check`, an
+    /// instance would be healthy for ever.
     pub fn refuses_unknown_fields(&self) -> bool {
         self.name.starts_with("quoratepb.Service")
     }

@@ -52,7 +52,7 @@ fn begins_token(text: &str, sign_at: usize) -> bool {
     !is_valid(&format!("{}@{}", &text[..sign_at], &text[sign_at + 1..]))
 }
 
-/// It follows no alias.
+/// Whether the text is valid YAML. This check does not follow aliases.
 fn is_valid(text: &str) -> bool {
     yaml_serde::Deserializer::from_str(text).next().is_some_and(|first| IgnoredAny::deserialize(first).is_ok())
 }

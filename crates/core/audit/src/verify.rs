@@ -4,7 +4,7 @@ use crate::SYSLOG_TAG;
 use crate::chain::{self, Chain, Hash, Line};
 use serde::Deserialize;
 
-/// Further findings are only counted.
+/// The most problems, and the most notes, that a report lists. Further ones are only counted.
 const FINDINGS_MAX: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Report {
     pub last: Option<Chain>,
 }
 
-/// The members of a line that concern the log itself.
+/// The JSON fields of a line that concern the log itself.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Notice {
@@ -43,7 +43,7 @@ impl Notice {
     fn of(text: &[u8]) -> Notice {
         // Nearly all lines are calls, so recognize them without parsing. Text from users can't appear at this position.
         let is_call = text.split(|byte| *byte == b',').nth(2) == Some(b"\"event\":\"call\"");
-        // A line with a right hash but without JSON is no notice.
+        // A line that has a valid hash but is not JSON is treated as no notice.
         if is_call { Notice::default() } else { serde_json::from_slice(text).unwrap_or_default() }
     }
 }
@@ -57,9 +57,9 @@ pub struct Verifier {
     has_tags: bool,
     /// A hash that must occur; `None` once it has.
     expected: Option<String>,
-    /// A line that is not one of a chain, with its hash. The next line may declare it as torn.
+    /// A line that can't be parsed as part of the hash chain, with its hash. The next line may declare it as torn.
     unreadable: Option<((usize, u64), Hash)>,
-    /// The lines that were reported since the last intact one.
+    /// The number of lines that were reported as damaged since the last intact one.
     damaged: u64,
     /// The last intact line says that the member has stopped.
     has_stopped: bool,
@@ -103,7 +103,7 @@ impl Verifier {
     fn own_message<'a>(&mut self, line: &'a [u8]) -> Option<&'a [u8]> {
         let message = chain::from_its_beginning(line);
         let header = String::from_utf8_lossy(&line[..line.len() - message.map_or(0, <[u8]>::len)]);
-        // The tag stands before the message, in which another program may quote anything.
+        // Only the header is searched for the tag, because the message of another program may quote it.
         let is_tagged = header.split(": ").next().is_some_and(|header| header.contains(SYSLOG_TAG));
         self.has_tags |= is_tagged && message.is_some();
         message.filter(|_| is_tagged || header.is_empty() || !self.has_tags)
@@ -160,7 +160,7 @@ impl Verifier {
             Some(1) if line.prev == last.hash => return,
             Some(1) => "this line or the one before it was replaced: their hashes don't match".to_owned(),
             Some(0) | None => format!("number {seq} follows number {}: lines were repeated or reordered", last.seq),
-            // Each was reported already.
+            // All missing lines were already reported as damaged.
             Some(step) if step - 1 <= self.damaged => return,
             Some(step) => format!("{} missing between numbers {} and {seq}", lines(step - 1 - self.damaged), last.seq),
         };

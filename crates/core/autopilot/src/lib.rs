@@ -28,7 +28,7 @@ pub use vacancy::Vacancy;
 
 /// The time between two rounds.
 pub const INTERVAL: Duration = Duration::from_secs(1);
-/// Also that of members of etcd.
+/// The priority of a member without the flag, and of members that run etcd.
 pub const DEFAULT_PRIORITY: u64 = 1;
 
 /// The flags of one member.
@@ -73,7 +73,7 @@ impl Options {
     }
 }
 
-/// Each names a member.
+/// A step of the autopilot. Each variant contains the ID of the member that it concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Promote(u64),

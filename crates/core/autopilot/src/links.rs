@@ -9,7 +9,7 @@ use proto::reports::MemberReport;
 const WAIT_MIN: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// What a leader wants to know.
+/// The links that a leader wants to have checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkCheck {
     /// Identifies the check.

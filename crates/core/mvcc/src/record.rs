@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 const KEY_TAG: u8 = 0x0a;
 
 /// Lengths of the record fields that the index does not hold, so that the length of a record is known without reading
-/// it: value length << 4 | length of the encoded `lease` field (at most 11, 0 if absent). Small for small values.
+/// it: value length << 4 | length of the encoded `lease` field (at most 11, 0 if absent). The number is small if the
+/// value is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FieldLengths(pub u64);
 
@@ -73,7 +74,7 @@ pub fn encode(
 ) -> (Bytes, KeyValue) {
     let lengths = FieldLengths::new(value.len(), lease);
     let length = encoded_len(key.len(), lengths, create_revision, mod_revision, version);
-    // written by hand because `prost` would need copies of key and value first
+    // The encoding is written by hand, because `prost` would need copies of key and value first.
     let mut out = Vec::with_capacity(length);
     let put_bytes = |tag: u32, bytes: &[u8], out: &mut Vec<u8>| {
         if !bytes.is_empty() {
@@ -109,7 +110,7 @@ pub fn decode(record: Bytes) -> Result<KeyValue> {
     KeyValue::decode(record).map_err(|e| Error::Corrupt { bucket: "key", what: format!("no key-value pair: {e}") })
 }
 
-/// What the key index takes from a record.
+/// The fields of a record that the key index needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outline<'a> {
     pub key: &'a [u8],
@@ -125,7 +126,8 @@ impl<'a> Outline<'a> {
         Outline { key: &kv.key, create_revision, version, value_len: kv.value.len(), lease }
     }
 
-    /// `None` where [`decode`] fails. It takes less than half the time, since it counts no references.
+    /// Returns `None` where [`decode`] fails. It takes less than half the time, since it borrows the bytes and so
+    /// updates no reference counts.
     pub fn decode(mut record: &'a [u8]) -> Option<Outline<'a>> {
         let number = |rest: &mut &[u8]| decode_varint(rest).ok().map(|number| number as i64);
         let bytes = |rest: &mut &'a [u8]| number(rest).and_then(|len| rest.split_off(..usize::try_from(len).ok()?));

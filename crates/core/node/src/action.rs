@@ -61,7 +61,7 @@ pub struct LogBatch {
     pub snapshot_record: Option<SnapshotRecord>,
     /// Sync the batch even if its content does not require it.
     pub sync: bool,
-    /// Write the commit index to the log's file and to its mark, even if nothing requires a sync.
+    /// Write the commit index to the log's file and to the commit mark, even if nothing requires a sync.
     pub records_commit: bool,
     /// Begin a new segment after the batch.
     pub begins_segment: bool,

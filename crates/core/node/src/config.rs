@@ -35,7 +35,8 @@ pub struct Config {
     pub snapshot_count: u64,
     /// Applied entries kept in memory for slow followers.
     pub catch_up_entries: u64,
-    /// Bounds both numbers in bytes of entries. A start reads all entries since the last snapshot file into memory.
+    /// A limit in bytes for the entries that `snapshot_count` and `catch_up_entries` count. A start reads all entries
+    /// since the last snapshot file into memory.
     pub log_bytes_max: usize,
     /// The size of an append with entries from the log on disk. A peer gets one for each round trip.
     pub backlog_batch_bytes: usize,
@@ -87,7 +88,7 @@ impl Default for Config {
             serves_v2: false,
             downgrade_check_interval: Duration::from_secs(5),
             purge_interval: Duration::from_secs(30),
-            // as in etcd, enough for a hundred of the largest requests at the same time
+            // As in etcd, this is enough for a hundred of the largest requests at the same time.
             unsynced_bytes_max: 160 << 20,
             initial_election_tick_advance: true,
             autopilot: autopilot::Options::default(),

@@ -107,7 +107,7 @@ pub enum Event {
     /// The result of a comparison with the other members. `reads_learner_limit` has those that have answered, each with
     /// that field of its report; it is false for a member of etcd.
     Compared { standing: autopilot::comparison::Standing, reads_learner_limit: Vec<(u64, bool)> },
-    /// Whether the applier has met damage, and applies nothing more. The member still votes and appends.
+    /// Whether the applier has found damaged data, and applies nothing more. The member still votes and appends.
     Stalled(bool),
     /// Whether the data directory is gone, so that nothing that the member writes would survive a restart. It leaves raft
     /// until the directory is back.

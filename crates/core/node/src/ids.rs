@@ -67,7 +67,7 @@ impl RequestIds {
         self.take(1).start
     }
 
-    /// So many consecutive ids.
+    /// Reserves `count` consecutive ids.
     pub fn take(&self, count: u64) -> Range<u64> {
         let first = (self.counter.fetch_add(count, Ordering::Relaxed) & COUNTER_MASK) + 1;
         if first + count > COUNTER_MASK { self.take(count) } else { self.prefix + first..self.prefix + first + count }

@@ -10,8 +10,8 @@ use crate::event::LeaseChange;
 
 /// How often the leader looks for expired leases and due checkpoints.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_millis(500);
-/// The most leases revoked per scan: few enough that the writes behind them in the log hardly wait. After so many, the
-/// next scan follows once they are applied, but not before [`NEXT_SCAN`] has passed.
+/// The most leases revoked per scan: few enough that the writes behind them in the log hardly wait. If a scan reaches
+/// this limit, the next scan follows once they are applied, but not before [`NEXT_SCAN`] has passed.
 pub(crate) const REVOKES_PER_SCAN: usize = 250;
 pub(crate) const NEXT_SCAN: Duration = Duration::from_millis(25);
 /// Time after which a revocation that was not applied is proposed again.
@@ -51,7 +51,7 @@ struct LeaseTimer {
     checkpointing: bool,
     /// `None` if this member is not the leader.
     ends: Option<Duration>,
-    /// The time of its valid queue entry. Entries with another time are void.
+    /// The time of its valid queue entry. Entries with another time are stale.
     queued_for: Duration,
     /// The highest possible index of its revocation in this leader's log; 0 = none.
     revocation_index: u64,
@@ -239,7 +239,7 @@ impl Lessor {
             }
             self.ends.pop();
             let Some(lease) = self.leases.get_mut(&id) else { continue };
-            // a renewal leaves its old queue entry behind; only the one named by the lease is valid
+            // A renewal leaves its old queue entry behind; only the one named by the lease is valid.
             if lease.queued_for != at || lease.ends.is_none_or(|ends| ends > now) {
                 continue;
             }
@@ -304,7 +304,7 @@ impl Lessor {
         }
     }
 
-    /// Renewals leave void queue entries behind. Rebuilds the queue if there are many more entries than leases.
+    /// Renewals leave stale queue entries behind. Rebuilds the queue if there are many more entries than leases.
     fn drop_void_queue_entries(&mut self) {
         if self.ends.len() > 64 + 4 * self.leases.len() {
             self.ends = self

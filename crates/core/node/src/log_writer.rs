@@ -7,7 +7,7 @@ use wal::{CommitMark, SnapFiles, Wal, WalError};
 use crate::action::{LogBatch, SnapshotRecord};
 use crate::event::Persisted;
 
-/// The mark is written once for about each sector of the log, which is the least that a disk loses.
+/// The commit mark is written once for about each sector of the log, which is the least that a disk loses.
 const UNMARKED_BYTES_MAX: u64 = 512;
 
 /// The log could not be written. The member must stop, because it is unknown what a failed sync has lost.
@@ -24,9 +24,9 @@ pub struct LogWriter {
     wal: Wal,
     snap_files: SnapFiles,
     mark: CommitMark,
-    /// The last segment that the mark lists.
+    /// The last segment that the commit mark lists.
     marked_segment: u64,
-    /// Synced since the mark was written.
+    /// The bytes that were synced since the commit mark was written.
     unmarked_bytes: u64,
     /// The last appended and the last confirmed batch.
     appended_seq: u64,
@@ -156,7 +156,7 @@ impl LogWriter {
         Ok(Some(Persisted { seq: self.acknowledged_seq, commit: self.durable_commit }))
     }
 
-    /// All entries are synced here, so the mark may name a commit index whose hard state is not.
+    /// All entries are synced here, so the commit mark may name a commit index whose hard state is not.
     fn record_commit(&mut self) -> Result<(), LogError> {
         self.wal.flush()?;
         if !self.skip_sync {
@@ -194,7 +194,8 @@ impl LogWriter {
     }
 }
 
-/// A restart continues from the last hard state, so that one must not take back what an earlier one has promised.
+/// A restart continues from the last hard state, so that one must not contradict the term, vote or commit index of an
+/// earlier one.
 fn assert_follows(old: HardState, new: HardState) {
     assert!(new.term >= old.term, "the term in the log would go back from {} to {}", old.term, new.term);
     assert!(

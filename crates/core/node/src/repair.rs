@@ -41,8 +41,8 @@ pub enum RepairError {
     NotKept(io::Error),
 }
 
-/// Why the old database of a member that can't start is kept. `is_ahead` says that it has entries which the log lacks. Errs
-/// at once if it can't be kept, before a transfer is made in vain.
+/// Why the old database of a member that can't start is kept. `is_ahead` says that it has entries which the log lacks.
+/// Fails at once if it can't be kept, so that no transfer is wasted.
 pub fn reason_to_keep_offline(disk: &dyn Disk, dir: &MemberDir, is_ahead: bool) -> Result<Reason, RepairError> {
     reason_to_keep(disk, dir, is_ahead || verdict::read(disk, dir).may_differ())
 }
@@ -71,7 +71,7 @@ impl Files {
 
     fn remove(&self) {
         for path in [self.db(), self.twin(layout::CHECKSUMS), self.twin(layout::KEY_INDEX)] {
-            // The next attempt overwrites what stays.
+            // If a file can't be removed, the next attempt overwrites it.
             let _stays = self.disk.remove_file(&path);
         }
     }
@@ -189,8 +189,8 @@ impl StagedDb {
 
     /// Installs it in a directory that no member has open. Returns where the old database is.
     ///
-    /// Its index is committed, since the other member has applied it. So it may also lie beyond the end of this log: all that
-    /// this member has acknowledged and that counts is then in the database.
+    /// Its index is committed, since the other member has applied it. So it may also lie beyond the end of this log:
+    /// every committed entry that this member has acknowledged is then in the database.
     pub fn install_offline(
         self,
         log_options: wal::Options,
@@ -272,7 +272,8 @@ impl CatchUp {
     pub fn advance(&mut self, target: EntryId) -> Result<(), RepairError> {
         while self.index() < target.index {
             let entry = self.tail.next_entry(target.index, target.term)?.ok_or(RepairError::NotContinued)?;
-            // Only the member knows the answer. The database of the next attempt has that entry already.
+            // Only the running member knows whether this learner was admitted. The database of the next attempt will
+            // already contain the entry.
             if self.state.undecided_learner(&entry).is_some() {
                 return Err(RepairError::NotContinued);
             }

@@ -14,7 +14,7 @@ use wal::{MemberDir, layout};
 
 use crate::verdict;
 
-/// Two histories that have parted differ in all later revisions, so the newest ones are enough.
+/// Two histories that have diverged differ in all later revisions, so the newest ones are enough.
 const COMPARED_REVISIONS: i64 = 1000;
 
 /// Why the old database must be kept when the leader's snapshot in `received` replaces it, if at all. `doubt` is what the
@@ -29,12 +29,13 @@ pub fn reason_to_keep(
     if doubt == Some(Reason::Differed) || verdict::read(disk.as_ref(), dir).may_differ() {
         return Some(Reason::Differed);
     }
-    // Damage is no proof of another history. That of the received database shows when it is opened.
+    // Damage does not prove that the histories differ. Damage in the received database is detected when it is opened.
     if lacks_writes_of(disk, received, old).unwrap_or(false) { Some(Reason::Diverged) } else { doubt }
 }
 
-/// Whether the database in `received` contradicts the keys of `own`. Raft takes a snapshot for a continuation of all that the
-/// member has committed. It is none if a majority has lost these entries, as after the rollback of a machine.
+/// Whether the database in `received` contradicts the keys of `own`. Raft assumes that a snapshot includes everything
+/// that the member has committed. That is false if a majority has lost these entries, as after the rollback of a
+/// machine.
 ///
 /// The last record of a key up to the member's revision is what that key was at this revision. That holds after a compaction
 /// too, which removes older records first.
@@ -67,7 +68,8 @@ fn lacks_writes_of(disk: &Arc<dyn Disk>, received: &Path, own: &Image) -> mvcc::
     Ok(reached < own.revision() || is_equal.into_values().any(|is_equal| !is_equal))
 }
 
-/// Keeps the database, and returns where. A precaution is left out if it can't be kept.
+/// Keeps a copy of the database, and returns its location. A copy that is only a precaution is skipped if it can't be
+/// made.
 pub(crate) fn keep(
     disk: &dyn Disk,
     dir: &MemberDir,
@@ -83,7 +85,8 @@ pub(crate) fn keep(
     }
 }
 
-/// Durably replaces the database with the file `new` beside it. A verdict ends with the database that it was about.
+/// Durably replaces the database with the file `new` beside it. The stored verdict is removed too, because it was about
+/// the old database.
 pub(crate) fn replace(disk: &dyn Disk, dir: &MemberDir, new: &Path) -> io::Result<()> {
     disk.rename(new, &dir.db())?;
     disk.sync_dir(&dir.snap())?;
@@ -112,7 +115,7 @@ pub fn install_received(
     replace(disk, dir, received)
 }
 
-/// Lets the databases that are only kept as a precaution give way, if their disk is short of space.
+/// Deletes the old databases that are only kept as a precaution, if their disk is short of space.
 pub fn make_room(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) {
     match dir.make_room(disk, now_unix_secs) {
         Ok(deleted) => deleted.iter().for_each(|path| {

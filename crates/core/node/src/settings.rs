@@ -5,7 +5,7 @@ use mvcc::Image;
 
 /// The leader undoes a copy or a deletion within a second, so older changes don't matter.
 const CHANGES_PER_KEY_MAX: usize = 16;
-/// No real copy brings more.
+/// The most records of other clusters that are read. A real copy of another cluster's keys never contains more.
 const FOREIGN_RECORDS_MAX: usize = 64;
 
 /// Each member keeps one and reads it often, so that it knows the settings if it leads after their keys were deleted and
@@ -14,8 +14,9 @@ const FOREIGN_RECORDS_MAX: usize = 64;
 pub struct SettingsReader {
     cluster_id: u64,
     remembered: Option<Record>,
-    /// Until the first read of a member that has no file of settings. If its keys have a record all the same, they come from
-    /// a snapshot, which may have been restored with the old IDs. The operator may have withdrawn a request in it since.
+    /// True until the first read, if the member has no settings file. If its keys have a record all the same, they come
+    /// from a snapshot, which may have been restored with the old IDs. The operator may have withdrawn a request in it
+    /// since.
     may_be_restored: bool,
 }
 
@@ -30,7 +31,8 @@ impl SettingsReader {
         SettingsReader { cluster_id, may_be_restored: remembered.is_none(), remembered }
     }
 
-    /// What it remembers. During the alarm NOSPACE, deleted keys stay away for long enough to meet a restart.
+    /// Encodes what the reader remembers. During a NOSPACE alarm, deleted keys can't be rewritten, so the member may
+    /// restart while they are still missing.
     pub fn to_file(&self) -> Option<Vec<u8>> {
         self.remembered.as_ref().map(|record| record.to_file(self.cluster_id))
     }

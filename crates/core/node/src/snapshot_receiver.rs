@@ -38,7 +38,7 @@ impl SnapshotReceiver {
         &self.claims
     }
 
-    /// Errs if a snapshot must not replace the database, and otherwise notes whether the database is kept.
+    /// Fails if a snapshot must not replace the database, and otherwise notes whether the database is kept.
     pub fn admit(&self, admission: Admission) -> io::Result<()> {
         let doubt = match admission {
             Admission::Refuse => {
@@ -83,7 +83,7 @@ impl SnapshotReceiver {
             let removed = self.disk.remove_file(&path);
             self.claims.lock().removing.remove(&index);
             match removed {
-                // the log writer also removes obsolete ones
+                // The log writer also removes obsolete ones.
                 Err(error) if error.kind() != io::ErrorKind::NotFound => outcome = Err(error),
                 _ => {}
             }
@@ -137,7 +137,7 @@ impl ReceivedDbs {
         }
     }
 
-    /// The database has been replaced.
+    /// Called when the database has been replaced.
     pub(crate) fn forget_doubt(&self) {
         self.lock().doubt = None;
     }
@@ -260,7 +260,7 @@ impl IncomingDb {
             }
             Ok((claim, false)) => self.abort().map(|()| claim),
             Err(failure) => {
-                // every attempt has its own file, so that leftovers could fill the disk
+                // Every attempt has its own file, so that leftovers could fill the disk.
                 if let Err(error) = self.abort() {
                     tracing::warn!(%error, "failed to remove a part of a received database");
                 }
@@ -271,11 +271,11 @@ impl IncomingDb {
 
     /// Refuses an incomplete database. After raft has accepted the snapshot, it is too late: it must be installed.
     fn verify(&self) -> io::Result<()> {
-        // an empty file would be opened as a new database
+        // An empty file would be opened as a new database.
         if self.len == 0 {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the database is empty"));
         }
-        // opening checks the whole file
+        // Opening checks the whole file.
         let opened = bolt::Db::open(self.receiver.disk.clone(), &self.temporary, bolt::Options::default());
         opened.map(drop).map_err(|damage| io::Error::new(io::ErrorKind::InvalidData, damage))
     }

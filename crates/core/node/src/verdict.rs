@@ -13,9 +13,9 @@ use wal::{MemberDir, layout};
 /// What a member has found out about the database that is now in its directory.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
-    /// It knows of no difference.
+    /// The member knows of no difference from other members.
     None,
-    /// It has differed from other members, but the file is too damaged to say how.
+    /// The database has differed from other members, but the file is too damaged to say how.
     Unreadable,
     Differs(Box<IntegrityFacts>),
 }
@@ -54,7 +54,7 @@ pub fn read_in(disk: &dyn Disk, dir: &Path, db: &Path) -> Verdict {
     }
 }
 
-/// The judge of a running member, and the file that follows its verdicts.
+/// Holds the judge of a running member's comparisons, and keeps the verdict file up to date.
 pub struct Keeper {
     pub judge: Judge,
     dir: MemberDir,
@@ -67,7 +67,8 @@ impl Keeper {
     pub fn resume(disk: &dyn Disk, dir: &MemberDir, own: &IntegrityFacts) -> Keeper {
         let stored = match read_file(disk, &dir.path(layout::VERDICT)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Some(Vec::new()),
-            // One that is empty or can't be read must go too, once a comparison has ended the doubt.
+            // A file that is empty or unreadable must be removed too, once a comparison has shown that the data is
+            // equal.
             read => read.ok().filter(|content| !content.is_empty()),
         };
         Keeper { judge: Judge::resume(own), dir: dir.clone(), stored }

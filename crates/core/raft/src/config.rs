@@ -109,7 +109,7 @@ impl Config {
             self.max_uncommitted_size = NO_LIMIT;
         }
         if self.max_committed_size_per_ready == 0 {
-            // a budget of 0 would never return any entry; one byte returns one entry at a time
+            // A budget of 0 would never return any entry; one byte returns one entry at a time.
             self.max_committed_size_per_ready = self.max_size_per_message.max(1);
         }
         if self.max_inflight_bytes == 0 {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const NAMES_MAX: usize = 5;
-/// Of an invalid key in the facts.
+/// The most bytes of an invalid key that the facts show.
 const KEY_BYTES_MAX: usize = 300;
 
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 pub const OUTPUT_BYTES_MAX: usize = 256;
 const CHANGES_MAX: usize = 5;
-/// Of tags and metadata together.
+/// The size limit of tags and metadata together.
 const TEXT_BYTES_MAX: usize = 32 << 10;
 /// Large enough for any valid record, even with all characters escaped. Larger values are not parsed.
 const VALUE_BYTES_MAX: usize = 256 << 10;

@@ -1,7 +1,8 @@
 //! Detects mass failures. If very many checks fail, it is more likely that the members can't reach the instances than
 //! that the instances are gone, so removals are held back.
 //!
-//! Calls and heartbeats go in opposite directions, so the success of one kind says nothing about the other.
+//! Checks that call an instance and heartbeats that an instance sends go in opposite directions, so the success of one
+//! kind says nothing about the other.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::{Check, Instance, Probe, Status};
 const CRITICAL_MIN: usize = 3;
 /// A mass failure needs at least one in this many instances to be critical.
 const CRITICAL_SHARE_MIN: usize = 3;
-/// The time that a question to another member and its answer take.
+/// The round-trip time for asking another member to confirm a failed check.
 const CONFIRMATION_MS: u64 = 500;
 /// The time to store a change of state.
 const CHANGE_MS: u64 = 1000;
@@ -30,7 +31,7 @@ struct Tally {
     checked: usize,
     passing: usize,
     critical: usize,
-    /// The number of critical instances that have a time until deregistration.
+    /// The number of critical instances that are configured to be deregistered after some time.
     removable: usize,
     /// The number of instances by the longest time that they take to become critical.
     by_detection_ms: BTreeMap<u64, usize>,
@@ -59,7 +60,7 @@ impl Holds {
             tally.add(check, instance.status(), step);
             tally.has_inherited_failure |= old.is_none() && instance.status() == Status::Critical;
             tally.has_mass_failure &= !has_recovered;
-            // A member that is catching up may see the whole failure between two steps of its clock.
+            // A member that is catching up may see the whole failure between two calls of `advance`.
             tally.has_mass_failure |= old.is_some() && step > 0 && tally.critical >= tally.mass_failure_threshold();
         }
     }
@@ -145,7 +146,7 @@ fn detection_ms(check: &Check) -> u64 {
     }
 }
 
-/// The map holds no zeros.
+/// Adds `step` to the count of `key`, and removes the key if its count becomes zero.
 fn add_to<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K, step: isize) {
     let count = counts.remove(&key).unwrap_or(0).wrapping_add_signed(step);
     if count > 0 {

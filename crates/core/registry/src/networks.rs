@@ -41,7 +41,7 @@ impl Networks {
         self.0.iter().any(|network| network.contains(&address.to_canonical()))
     }
 
-    /// Errs unless a check may connect to the address.
+    /// Fails unless a check may connect to the address.
     pub fn permit_check(&self, address: IpAddr) -> Result<(), String> {
         let address = address.to_canonical();
         // Linux treats the unspecified address as its own.

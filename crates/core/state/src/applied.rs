@@ -41,7 +41,7 @@ pub enum ApplyResponse {
     Put(pb::PutResponse),
     DeleteRange(pb::DeleteRangeResponse),
     Txn(pb::TxnResponse),
-    /// One of the three before, with keys that are not read yet.
+    /// The response to a put, a delete or a transaction, with keys that are not read yet.
     Deferred(Box<crate::kv::Deferred>),
     /// If `physical` is set, the response must be held back until the sweep has reached the revision and a commit has
     /// followed ([`Effect::CompactionScheduled`]).

@@ -41,7 +41,7 @@ impl State {
         if self.applied.index == 0 || self.applied.index < self.consistent().index {
             return Vec::new();
         }
-        // Not the stored one: a sweep may have finished since.
+        // The stored digest is not reused, because a sweep may have finished since.
         let mut digests = vec![self.digest(self.table_digests())];
         digests.extend(self.digests.earlier.iter().filter(|digest| (1..self.applied.index).contains(&digest.index)));
         digests.sort_unstable_by_key(|digest| std::cmp::Reverse(digest.index));
@@ -77,7 +77,8 @@ impl State {
         let alarm_crcs = alarms.iter().map(|alarm| crc32c_append(1, &alarm.encode_to_vec()));
         TableDigests {
             users: self.tables.auth.digest(),
-            // A sum, because their order depends on whether they were loaded or raised.
+            // The checksums are added up, because the order of the alarms depends on whether they were loaded or
+            // raised.
             alarms: alarm_crcs.fold(0, u32::wrapping_add),
             members: self.tables.members.iter().fold(0, |crc, member| crc32c_append(crc, &member.id.to_le_bytes())),
         }

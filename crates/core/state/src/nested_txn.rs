@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn garbage_is_refused() {
-        // the header at the end is 5 bytes long
+        // The header at the end is 5 bytes long.
         let whole = nested(60).encode_to_vec();
         for cut in (1..40).filter(|cut| *cut != 5) {
             assert_eq!(decode(&whole[..whole.len() - cut].to_vec().into()), None, "{cut}");

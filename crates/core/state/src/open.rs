@@ -102,7 +102,7 @@ fn load(store: &mut Store, options: &StateOptions, reason: OpenReason) -> Result
         None => (0, Bytes::new()),
     };
     let tree = v2::load_tree(&json)?;
-    // a snapshot without a tree, which only 3.7 may write, cannot be the source
+    // A snapshot without a tree, which only 3.7 may write, cannot be the source.
     let has_tree = snapshot_index == 0 || !json.is_empty();
     let needs_buckets = options.has_lost_entries && storage.version.is_some();
     let by_tree =
@@ -164,7 +164,7 @@ fn stored_conf_state(image: &Image) -> Result<Option<ConfState>> {
     let Some(json) = image.get(Bucket::Meta, MetaKey::ConfState.bytes())? else { return Ok(None) };
     let ConfStateJson { mut voters, mut learners } =
         serde_json::from_slice(&json).map_err(|e| corrupt(Bucket::Meta, e))?;
-    // 3.7 writes them in any order after a restart
+    // 3.7 writes them in any order after a restart.
     voters.sort_unstable();
     learners.sort_unstable();
     Ok(Some(ConfState { voters, learners, ..ConfState::default() }))
@@ -246,7 +246,7 @@ fn leases(image: &Image, attachments: Vec<(Bytes, i64)>) -> Result<LeaseTable> {
         table.insert(Lease::from_proto(stored));
     }
     for (key, id) in attachments {
-        // the lease of a key may no longer exist; the key is then attached to none
+        // The lease of a key may no longer exist; the key is then attached to none.
         table.attach(&key, id);
     }
     Ok(table)

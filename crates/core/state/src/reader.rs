@@ -71,7 +71,7 @@ impl StateReader {
         let mut published = self.published.lock();
         let last = std::mem::replace(&mut published.state, next);
         published.copies.drain(..).for_each(|copy| *copy.0.lock() = None);
-        // drops the old state outside the lock, because that may free much memory
+        // The old state is dropped outside the lock, because that may free much memory.
         drop(published);
         drop(last);
     }

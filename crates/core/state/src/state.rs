@@ -81,14 +81,14 @@ impl State {
         } else {
             self.run(entry, decoded, response_mode)?
         };
-        // otherwise a restart would apply the entry a second time
+        // Otherwise a restart would apply the entry a second time.
         let consistent = self.store.applied().index;
         assert!(consistent >= entry.index, "the consistent index is {consistent} after entry {}", entry.index);
         self.applied = EntryId { term: entry.term, index: entry.index };
         if !is_replayed {
             self.record_digest(may_change_tables);
         }
-        // drops hashes that were not used because their entry was refused
+        // Drop the hashes that were not used because their entry was refused.
         while self.tables.hashes.first_key_value().is_some_and(|(index, _)| *index <= entry.index) {
             self.tables.hashes.pop_first();
         }

@@ -27,7 +27,7 @@ pub struct Name {
     /// A `*` stands for a number or a time.
     pub text: &'static str,
     pub owner: Owner,
-    /// For the manual.
+    /// A description of the content, for the manual.
     pub content: &'static str,
 }
 

@@ -39,7 +39,7 @@ pub struct LogScrub {
     segment: Option<SegmentName>,
     offset: u64,
     crc: u32,
-    /// Of the entries and snapshots that were read.
+    /// The highest index of the entries and snapshots that were read.
     highest_index: u64,
     damage: Vec<LogDamage>,
 }

@@ -295,7 +295,7 @@ impl<'a, S: Service> Driver<'a, S> {
         self.memory.update(connection.waiting_input_bytes() + held.bytes, other_bytes);
     }
 
-    /// Resolves if memory has made more work: calls were dropped, or held ones can begin. Errs if the whole connection
+    /// Resolves if memory has made more work: calls were dropped, or held ones can begin. Fails if the whole connection
     /// has to go.
     fn poll_memory(&mut self, is_written: bool, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.update_charge();

@@ -42,7 +42,7 @@ impl Prefix {
         self.flag == 0 && self.length <= bytes_max
     }
 
-    /// Errs with the text of grpc-go if a received message is too long.
+    /// Fails with the text of grpc-go if a received message is too long.
     pub fn check_length(self, bytes_max: usize) -> Result<(), String> {
         if self.length > bytes_max {
             return Err(format!("grpc: received message larger than max ({} vs. {bytes_max})", self.length));

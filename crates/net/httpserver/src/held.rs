@@ -16,7 +16,7 @@ impl Held {
 pub(crate) struct HeldRequests {
     /// By stream, and so in the order of their arrival.
     requests: BTreeMap<u32, Held>,
-    /// Of their bodies. The connection counts the heads.
+    /// The size of their bodies. The connection counts the heads.
     pub bytes: usize,
     /// The number of requests whose bodies have not ended.
     pub incomplete: usize,

@@ -11,7 +11,7 @@ pub(crate) struct Memory {
     charge: Charge,
     /// For the data of requests that no call has read yet.
     input: Charge,
-    /// Of all calls.
+    /// The unread bytes of all calls.
     unread_bytes: usize,
     /// Since when the connection as a whole has waited for its client.
     pub blocked_since: Option<Instant>,

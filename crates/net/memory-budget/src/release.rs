@@ -37,7 +37,7 @@ impl Ledger {
                 last_due = is_needed.then(|| Instant::now() + LAST_RELEASE_AFTER);
                 RELEASING.notify_waiters();
                 tokio::time::sleep(RELEASE_INTERVAL / 10).await;
-                // It errs only if the process is ending.
+                // This fails only if the process is ending.
                 let _ending = tokio::task::spawn_blocking(profile::heap::release_free_memory).await;
                 peak = used;
             }

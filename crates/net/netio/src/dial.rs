@@ -92,7 +92,7 @@ pub async fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
-/// Connects to the first address that responds. Errs with all failures, the earliest first.
+/// Connects to the first address that responds. Fails with all failures, the earliest first.
 pub async fn connect_first(
     addresses: Vec<SocketAddr>,
     local: Option<IpAddr>,

@@ -177,7 +177,7 @@ impl Discovery {
         has_new
     }
 
-    /// Reads size and members. Errs if the member `own` can no longer be one of them.
+    /// Reads size and members. Fails if the member `own` can no longer be one of them.
     async fn registrations(&mut self, own: Option<&str>) -> Result<Registrations, DiscoveryError> {
         loop {
             let Some(size) = self.read("_config/size").await? else { continue };
@@ -230,7 +230,7 @@ fn parse_size(text: &str) -> Result<usize, DiscoveryError> {
     size.filter(|size| *size > 0).ok_or(DiscoveryError::BadSizeKey)
 }
 
-/// The members in the form of `--initial-cluster`. Errs if two have the same name, because they would be merged into
+/// The members in the form of `--initial-cluster`. Fails if two have the same name, because they would be merged into
 /// one with the URLs of both.
 fn initial_cluster(registrations: &Registrations) -> Result<String, DiscoveryError> {
     let values: Vec<&str> =

@@ -23,11 +23,11 @@ const IDLE_AGE_MAX: Duration = Duration::from_secs(60);
 /// The timeouts of a connection; `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For establishing the connection.
+    /// The timeout for establishing the connection.
     pub dial: Option<Duration>,
-    /// For receiving data.
+    /// The timeout for receiving data.
     pub read: Option<Duration>,
-    /// For sending data.
+    /// The timeout for sending data.
     pub write: Option<Duration>,
 }
 

@@ -45,7 +45,7 @@ impl Credentials {
         if may_change { Box::pin(self.check_limit_keys(handle, request)).await } else { Ok(()) }
     }
 
-    /// Errs if a lease must not be revoked because a limit is attached to it.
+    /// Fails if a lease must not be revoked because a limit is attached to it.
     pub async fn revoke_limits(&self, handle: &MemberHandle, lease: i64) -> Result<(), Failure> {
         if handle.shared.auth.guard.is_enabled() && handle.shared.sharing.rules.current().uses_lease(lease) {
             Box::pin(self.manage_users(handle)).await?;

@@ -35,7 +35,7 @@ pub struct Cost {
     pub received_bytes: u64,
     pub sent_bytes: u64,
     pub duration: Duration,
-    /// Of the last call.
+    /// The address of the last call.
     pub address: Option<SocketAddr>,
 }
 

@@ -48,7 +48,7 @@ struct Buckets {
 }
 
 impl Buckets {
-    /// Takes the cost, or errs with the time until it can be taken.
+    /// Takes the cost, or fails with the time until it can be taken.
     fn try_take(&mut self, cost: Cost, now: Instant) -> Result<(), Duration> {
         let until_full = |count: u64, a: &Bucket, b: &Bucket| {
             if count == 0 { Duration::ZERO } else { a.until_full(now).max(b.until_full(now)) }

@@ -22,7 +22,7 @@ pub enum KvRequest<'a> {
 pub struct Cost {
     pub reads: u64,
     pub writes: u64,
-    /// Of keys and values.
+    /// The bytes of the keys and values that are written.
     pub written_bytes: u64,
 }
 

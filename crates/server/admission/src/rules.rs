@@ -49,8 +49,8 @@ impl Subject<'_> {
     }
 }
 
-/// Errs with the reason if a key or its value is not a valid limit. This is stricter than the reading of stored limits,
-/// which keep their meaning.
+/// Fails with the reason if a key or its value is not a valid limit. This is stricter than the reading of stored
+/// limits, which keep their meaning.
 pub fn validate(key: &[u8], value: &[u8]) -> Result<(), LimitError> {
     let subject = Subject::of(key)?;
     check_numbers(value)?;
@@ -62,7 +62,7 @@ pub fn validate(key: &[u8], value: &[u8]) -> Result<(), LimitError> {
     check_lossless(value)
 }
 
-/// Errs if a name is meant for callers that it would never match.
+/// Fails if a name is meant for callers that it would never match.
 fn check_name(name: &str) -> Result<(), LimitError> {
     let address = |text: &str| text.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
     if let Some(usual) = address(name).or(name.parse::<SocketAddr>().ok().map(|with_port| with_port.ip())) {
@@ -135,7 +135,7 @@ impl Rules {
     fn delete(&mut self, key: &[u8]) {
         self.invalid.remove(key);
         self.leases.remove(key);
-        // It errs only for a key that was never in effect.
+        // This fails only for a key that was never in effect.
         let _invalid = Subject::of(key).and_then(|subject| self.set(subject, None));
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);
-/// For each cause.
+/// The most names that are kept for each cause.
 const NAMES_MAX: usize = 8;
 
 #[derive(Default)]

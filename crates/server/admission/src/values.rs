@@ -90,7 +90,7 @@ pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
     Ok(())
 }
 
-/// Errs if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
+/// Fails if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
 pub fn check_lossless(value: &[u8]) -> Result<(), LimitError> {
     let text = gotext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
     // If the value is not an object, `Fields` reports the error.

@@ -10,7 +10,7 @@ use std::io;
 pub struct Random(Mutex<StdRng>);
 
 impl Random {
-    /// Errs if the system provides no random numbers.
+    /// Fails if the system provides no random numbers.
     pub fn new() -> io::Result<Random> {
         let mut seed = <StdRng as SeedableRng>::Seed::default();
         SystemRandom::new().fill(&mut seed).map_err(|_| io::Error::other("the system gives no random numbers"))?;

@@ -136,7 +136,7 @@ impl Gates {
         all
     }
 
-    /// Errs if the gates contradict each other.
+    /// Fails if the gates contradict each other.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.enabled(Gate::LeaseCheckpointPersist) && !self.enabled(Gate::LeaseCheckpoint) {
             return Err(ConfigError::Incomplete(

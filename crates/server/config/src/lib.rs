@@ -192,9 +192,9 @@ pub struct Config {
     pub bcrypt_cost: u64,
 
     // TLS.
-    /// For client URLs and metrics URLs.
+    /// The TLS settings for client URLs and metrics URLs.
     pub client_tls: tls::Settings,
-    /// For peer URLs and connections to peers.
+    /// The TLS settings for peer URLs and connections to peers.
     pub peer_tls: tls::Settings,
     /// Generate a certificate for clients if none is configured.
     pub auto_tls: bool,
@@ -363,7 +363,7 @@ impl Config {
         self.wal_dir.clone().unwrap_or_else(|| self.data_dir.join("member").join("wal"))
     }
 
-    /// The automatic compaction. [`check_start`] has ensured that this does not err.
+    /// The automatic compaction. [`check_start`] has ensured that this does not fail.
     pub fn auto_compaction(&self) -> Result<AutoCompaction, ConfigError> {
         bootstrap::auto_compaction(&self.auto_compaction_mode, &self.auto_compaction_retention)
     }

@@ -80,7 +80,7 @@ pub trait Source {
     fn read(&mut self, path: &str) -> io::Result<String>;
     /// Opens the log outputs. Later messages go there.
     fn open_log(&mut self, log: &LogConfig) -> Result<(), ConfigError>;
-    /// Errs if a value must not be used or logged. `origin` names its variable or key. Arguments were checked before.
+    /// Fails if a value must not be used or logged. `origin` names its variable or key. Arguments were checked before.
     fn check_value(&mut self, _origin: &str, _flag: &str, _value: &str) -> Result<(), ConfigError> {
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::{Compat, Config, ConfigError};
 
 /// An interval that never ends, but can be added to a time.
 const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// Of `--initial-cluster-token`.
+/// The default of `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// Size of the backend's page cache.
 const CACHE_BYTES: usize = 32 << 20;

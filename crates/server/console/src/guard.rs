@@ -44,7 +44,7 @@ pub struct Hosts {
     addresses: Vec<IpAddr>,
     /// A listener is bound to all addresses. An address can't be rebound, so each is accepted.
     any_address: bool,
-    /// Those of `--console-allowed-hosts`.
+    /// The hosts of `--console-allowed-hosts`.
     configured: Vec<String>,
 }
 

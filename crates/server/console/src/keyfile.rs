@@ -69,7 +69,7 @@ pub async fn check(console: &Console, caller: &Caller, request: CheckRequest) ->
     Ok(json!({ "warning": warning.map_err(|error| Status::invalid_argument(error.to_string()))? }))
 }
 
-/// Errs with what `etcdctl import` refuses.
+/// Fails with what `etcdctl import` refuses.
 fn warning_of(guard: &Guard<'_>, gaps: &Gaps) -> keyfiles::Result<Option<String>> {
     match guard.prefix_concern().map(|text| Concern { text, is_fatal: true }).or_else(|| guard.content_concern(gaps)) {
         Some(Concern { text, is_fatal: true }) => {

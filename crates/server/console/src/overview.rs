@@ -69,7 +69,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     }))
 }
 
-/// Errs with the reason why the member's client URLs don't answer.
+/// Fails with the reason why the member's client URLs don't answer.
 async fn status_of(console: &Console, caller: &Caller, member: &Member) -> Result<StatusResponse, Status> {
     if member.id == console.handle.shared.identity.member_id {
         return Ok(grpc::maintenance::status_of(&console.handle));

@@ -18,7 +18,7 @@ pub struct Latencies {
     /// The last bucket whose requests are not slow.
     last_fast_bucket: usize,
     limit_ms: i64,
-    /// Of writes and of reads.
+    /// The latencies of writes and of reads, in this order.
     history: Mutex<[Latency; 2]>,
 }
 
@@ -37,7 +37,7 @@ impl Latencies {
         self.history.lock().iter_mut().zip(counts).for_each(|(latency, counts)| latency.add(counts));
     }
 
-    /// Of writes and of reads.
+    /// The latencies of writes and of reads, in this order.
     pub fn facts(&self) -> [LatencyFacts; 2] {
         self.history.lock().each_ref().map(|latency| latency.facts(self.limit_ms))
     }

@@ -22,7 +22,7 @@ pub struct Start {
 
 pub struct NextStart {
     pub unusable: Vec<UnusableFile>,
-    /// Those that the configuration file no longer names.
+    /// The TLS files that the configuration file no longer names.
     pub dropped_tls_files: Vec<PathBuf>,
     /// What the configuration file says now, if there is one.
     pub forces_new_cluster: Option<bool>,

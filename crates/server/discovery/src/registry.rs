@@ -122,7 +122,7 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Reads size and members. Errs if this member can no longer be one of them.
+    /// Reads size and members. Fails if this member can no longer be one of them.
     async fn read_state(&mut self) -> Result<TokenState, RegistryError> {
         loop {
             if let Some(state) = self.try_read_state().await? {
@@ -299,7 +299,7 @@ impl Members {
         Ok(())
     }
 
-    /// Errs if at least `size` members are older than this one. A member without a registration counts as the newest.
+    /// Fails if at least `size` members are older than this one. A member without a registration counts as the newest.
     fn check_position(&self, own_key: &str, size: usize) -> Result<(), RegistryError> {
         let position = self.0.iter().position(|member| member.key == own_key).unwrap_or(self.0.len());
         if position < size { Ok(()) } else { Err(RegistryError::FullCluster) }

@@ -29,7 +29,7 @@ pub(super) fn check_existing(config: &Config, cluster: &InitialCluster) -> Resul
     no_duplicates("initial", cluster)
 }
 
-/// Errs if a URL occurs twice. `kind` is `initial` or `discovery`.
+/// Fails if a URL occurs twice. `kind` is `initial` or `discovery`.
 pub(super) fn no_duplicates(kind: &'static str, cluster: &InitialCluster) -> Result<(), BootError> {
     let all: Vec<&Url> = cluster.values().flatten().collect();
     if all.iter().collect::<BTreeSet<_>>().len() == all.len() {

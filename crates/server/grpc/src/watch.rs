@@ -199,7 +199,7 @@ impl Session {
         self.stream.request(request);
     }
 
-    /// Counts a new watcher. Errs if its caller may have no more.
+    /// Counts a new watcher. Fails if its caller may have no more.
     fn count(&mut self, create: &WatchCreateRequest) -> Result<(), Failure> {
         let origin = Origin { handle: &self.handle, credentials: &self.credentials, peer: &self.peer };
         origin.admit_watcher(&mut self.watchers, create.key.len() + create.range_end.len())

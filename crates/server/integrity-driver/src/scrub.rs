@@ -27,7 +27,7 @@ const SCRUB_PAUSE: Duration = Duration::from_secs(12 * 3600);
 /// The pause before a scrub that checks a renewal, or a log that was not found intact. It doubles as long as the
 /// problem remains.
 const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(2);
-/// So often, a pause looks for a reason to end.
+/// A pause checks this often whether it should end early.
 const PAUSE_SLICE: Duration = Duration::from_secs(15);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 

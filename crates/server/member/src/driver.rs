@@ -102,7 +102,7 @@ impl SharedStatus {
 
     /// Resolves once [`Status::is_left_behind`] holds.
     pub async fn left_behind(&self) {
-        // It errs only without the sender, which `self` has.
+        // This fails only without the sender, which `self` has.
         drop(self.is_left_behind.subscribe().wait_for(|is_left_behind| *is_left_behind).await);
     }
 

@@ -93,7 +93,7 @@ impl MemberHandle {
     pub async fn leaderless(&self) {
         let mut leader = self.shared.published.leader.clone();
         let timeout = self.shared.settings.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
-        // It errs if the driver has ended; then the end of the process cancels the streams.
+        // This fails if the driver has ended; then the end of the process cancels the streams.
         while leader.wait_for(|leader| *leader == 0).await.is_ok() {
             if tokio::time::timeout(timeout, leader.wait_for(|leader| *leader != 0)).await.is_err() {
                 return;
@@ -199,7 +199,7 @@ impl MemberHandle {
         outcome
     }
 
-    /// Errs with `NoSpace` if the backend has no space for a request of this cost. The first such request raises the
+    /// Fails with `NoSpace` if the backend has no space for a request of this cost. The first such request raises the
     /// alarm and fails only once that is applied, so that its client finds the alarm.
     pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
         let view = self.view();
@@ -292,7 +292,7 @@ impl MemberHandle {
         }
     }
 
-    /// Errs if this member must not answer such a request for the cluster.
+    /// Fails if this member must not answer such a request for the cluster.
     pub(crate) fn check_request(&self, kind: RequestKind) -> Result<(), ClientError> {
         integrity::check_request(kind, self.shared.gauges.is_data_overruled())
     }

@@ -49,7 +49,7 @@ impl DatagramSocket {
         self.socket.readable().await
     }
 
-    /// Errs with `WouldBlock` if no datagram waits.
+    /// Fails with `WouldBlock` if no datagram waits.
     pub fn try_receive(&mut self, buffer: &mut [u8]) -> io::Result<(usize, Ends)> {
         let DatagramSocket { socket, control } = self;
         socket.try_io(Interest::READABLE, || {

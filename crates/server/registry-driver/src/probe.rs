@@ -56,7 +56,7 @@ enum CheckFailure {
     Refused(String),
     #[error("HTTP {0}, which is not a response of gRPC")]
     NotGrpc(http::StatusCode),
-    /// Of TLS or HTTP.
+    /// An error of TLS or HTTP.
     #[error("{0}")]
     Transport(String),
 }
@@ -164,7 +164,7 @@ enum HttpReply {
 /// Runs an exchange together with the future that drives its connection, and closes that afterwards.
 async fn with_connection<T>(connection: impl Future, exchange: impl Future<Output = T>) -> T {
     let driving = async {
-        // The exchange meets the same error.
+        // The exchange gets the same error.
         connection.await;
         std::future::pending().await
     };

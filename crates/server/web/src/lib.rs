@@ -59,7 +59,7 @@ pub trait Status: Send + Sync + 'static {
     fn is_learner(&self) -> bool;
     /// Reads one key as root, locally or through the leader. Gives up after the request timeout.
     fn probe(&self, read: Read) -> Pending<'_, Result<(), Failure>>;
-    /// Errs with the cause if calls that only the leader answers can't reach it.
+    /// Fails with the cause if calls that only the leader answers can't reach it.
     fn check_forwarding(&self) -> Pending<'_, Result<(), UnreachableLeader>> {
         Box::pin(async { Ok(()) })
     }

@@ -164,7 +164,7 @@ impl Context {
         Ok(voters)
     }
 
-    /// Errs if the endpoints are proxies with `--namespace`. For commands that need keys under their real names.
+    /// Fails if the endpoints are proxies with `--namespace`. For commands that need keys under their real names.
     pub async fn refuse_namespace(&self, prefix: &[u8]) -> Result<(), Exit> {
         let request = UsageRequest { prefix: prefix.to_vec().into(), depth: 0, limit: 1 };
         // Members of etcd don't know the call, and need no warning in the log. The command itself meets other errors.

@@ -119,7 +119,7 @@ async fn measure(options: &Options, cluster: &mut Cluster) -> Result<Outcome, Bo
     Ok(Outcome { peak_bytes: cluster.usage()?.peak_bytes, lists, listed_bytes, idle, loaded })
 }
 
-/// Returns the number of complete lists, and the bytes of all. Errs if a list fails.
+/// Returns the number of complete lists, and the bytes of all. Fails if a list fails.
 async fn list(url: &str, clients: usize, time: Duration) -> Result<(u64, u64), BoxError> {
     let stop = tokio::time::sleep(time);
     let (connections, mut tasks) = (load::connect(url, clients).await?, JoinSet::new());

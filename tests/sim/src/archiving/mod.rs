@@ -19,7 +19,7 @@ use self::store::FaultyStore;
 use crate::member::{Host, Running};
 use crate::simulation::{SimEvent, Simulation};
 
-/// After so long without harm, the members must know what the store has.
+/// After this long without faults, the members must know what the store has.
 pub const LEFT_ALONE: Duration = Duration::from_secs(120);
 const TICK: Duration = Duration::from_millis(100);
 /// Few enough that a snapshot takes some ticks, in which its writer can be deposed.

@@ -52,7 +52,7 @@ fn pause_after(failures: u32) -> Duration {
 }
 
 impl Tasks {
-    /// Errs with the cause of a refusal.
+    /// Fails with the cause of a refusal.
     pub async fn enter(&self, pid: Pid, config: &Config) -> Response<FirstStart> {
         let joiner = member_options::joiner(config);
         let mut record = self.world().directory(pid.machine).record.clone();

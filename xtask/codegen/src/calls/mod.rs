@@ -33,7 +33,7 @@ pub struct Rpc {
     pub server_streams: bool,
 }
 
-/// The calls in the order of the table. Errs unless rows and `rpc`s match one to one.
+/// The calls in the order of the table. Fails unless rows and `rpc`s match one to one.
 pub fn read(table: &str, files: &[FileDescriptorProto]) -> Result<Vec<Call>, BoxError> {
     let mut rpcs = rpcs(files);
     let rows = table.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty() && !line.starts_with('#'));

@@ -70,7 +70,7 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     Ok(gaps)
 }
 
-/// All below the root that belongs to keys, each folder before its content.
+/// The files and folders below the root that belong to keys, each folder before its content.
 fn entries(walk: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
     entries_except(walk, |path| path.file_name().is_some_and(names::is_ignored))
 }

@@ -15,7 +15,7 @@ const MORE_SUFFIX: &str = "%more";
 const EMPTY_NAME: &str = "%";
 /// File systems allow 255 bytes. The rest is for a suffix, and for the escapes of the last character.
 const NAME_BYTES_MAX: usize = 230;
-/// Windows allows these in no name.
+/// Windows does not allow these characters in a file name.
 const RESERVED: &str = "%\\:*?\"<>|";
 
 /// Whether this is a file of git, an editor or a desktop, and not a key.

@@ -146,7 +146,7 @@ pub fn inherit_access(new: &Path, old: &Metadata) -> io::Result<()> {
 impl Drop for FolderWriter {
     fn drop(&mut self) {
         if !self.is_damaged {
-            // If it stays, an import says so, and the next export removes it.
+            // If the staging folder can't be removed, an import reports it, and the next export removes it.
             let _stays = fs::remove_dir_all(&self.staging);
         }
     }
@@ -160,7 +160,7 @@ fn member_folder(root: &Path) -> Option<PathBuf> {
     near.find(|path| path.ends_with("member") && path.join("snap/db").is_file())
 }
 
-/// A key comes before the keys below it, so its file may have to make way.
+/// A key comes before the keys below it, so its file may have to be moved to free the name for a folder.
 fn make_folder(path: &Path) -> io::Result<()> {
     if let Some(file) = path.ancestors().find(|above| above.exists()).filter(|above| above.is_file()) {
         fs::rename(file, beside_folder(file))?;

@@ -34,7 +34,7 @@ const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// An open file or folder whose format is known.
 pub struct Source {
     format: Format,
-    /// Whether the caller or the name has told the format.
+    /// Whether the caller or the name has specified the format.
     is_stated: bool,
     content: Content,
 }

@@ -9,7 +9,7 @@ const DEPTH_MAX: usize = 100;
 const NAMES_BYTES_MAX: usize = 8 << 20;
 const NAME_OVERHEAD_BYTES: usize = 96;
 
-/// In a map, names and values take turns.
+/// In a map, names and values alternate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Token {
     Text(Vec<u8>),

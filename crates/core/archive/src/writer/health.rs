@@ -22,7 +22,7 @@ pub(super) struct Health {
 
 /// A series of failed steps.
 struct Failure {
-    /// Of the last one.
+    /// The text of the last failure.
     text: String,
     /// Whether one of the failures showed that the archive belongs to another cluster.
     is_refusal: bool,

@@ -39,7 +39,8 @@ use crate::time::Time;
 use crate::times::EarlierTimes;
 
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
-/// The pause after a loss, so that a store that loses everything does not receive one snapshot after another.
+/// The pause after objects were found missing from the store, so that a store that loses everything does not receive
+/// one snapshot after another.
 const LOSS_PAUSE: Duration = Duration::from_secs(2);
 /// If the archive's time is further ahead of the clock than this, one of the two clocks is wrong.
 pub const CLOCK_LEAD_MAX: Duration = Duration::from_secs(300);
@@ -100,14 +101,14 @@ pub struct Status {
     pub snapshot: Option<Manifest>,
     /// When a scheduled check last passed.
     pub verified: Option<Time>,
-    /// By this process.
+    /// The bytes that this process has written to the archive.
     pub written_bytes: u64,
     pub failures: u64,
     /// How often the store was found to lack objects.
     pub losses: u64,
     /// When the last check of the chain began, by the monotonic clock.
     pub proved_at: Option<Duration>,
-    /// The present failure.
+    /// The current error, if any.
     pub error: Option<String>,
 }
 
@@ -143,7 +144,7 @@ enum Role {
     Writing(Box<Session>),
 }
 
-/// What a member has in both roles.
+/// The state that is needed both on standby and while writing.
 struct Context {
     options: WriterOptions,
     objects: Objects,
@@ -223,7 +224,7 @@ impl Writer {
         self.context.expiry.is_suspended = true;
     }
 
-    /// `passed` is the time if the check has passed. The next piece tells the other members of it.
+    /// `passed` is the time of the check, or `None` if it did not pass. The next piece tells the other members of it.
     pub fn end_verifying(&mut self, passed: Option<Time>) {
         self.context.expiry.is_suspended = false;
         let Some(time) = passed else { return };
@@ -233,7 +234,7 @@ impl Writer {
         }
     }
 
-    /// Looks for a whole chain in the next step.
+    /// Makes the next step check that the store has a complete chain.
     pub fn request_proof(&mut self) {
         self.context.archive.proved_at = None;
     }
@@ -281,7 +282,7 @@ impl Writer {
         }
     }
 
-    /// Returns to standby if the step has met another writer. Returns the pause after the step.
+    /// Returns to standby if the step has found that another member is writing. Returns the pause after the step.
     fn conclude(&mut self, step: Step) -> Duration {
         match step {
             Step::Idle => return IDLE_PAUSE,
@@ -333,7 +334,7 @@ impl Context {
         self.is_sound(member) || !self.archive.needs_snapshot()
     }
 
-    /// Ends the present failure.
+    /// Clears the current error.
     fn recovered(&mut self) {
         self.health.recovered(&mut self.notices);
     }

@@ -27,7 +27,7 @@ pub const KEYS: [&[u8]; 4] = [SIZE, TOKEN, ID, PAUSED];
 /// origin before it changes a setting.
 pub const RECORDS: &[u8] = b"/quorate/cluster/confirmed/";
 pub const RECORDS_END: &[u8] = b"/quorate/cluster/confirmed0";
-/// Far above what works well, so it only catches mistakes.
+/// The largest allowed size. It is far above what works well, so it only catches mistakes.
 pub const SIZE_MAX: usize = 99;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +87,7 @@ pub fn validate(key: &[u8], value: &[u8]) -> Result<(), String> {
 }
 
 pub fn parse_size(text: &str) -> Result<usize, String> {
-    // `+2` could mean two more.
+    // A plus sign is refused, because `+2` could be meant as two more.
     let size = text.trim().parse().ok().filter(|size| (1..=SIZE_MAX).contains(size) && !text.contains('+'));
     size.ok_or_else(|| format!("the size must be a number from 1 to {SIZE_MAX}"))
 }

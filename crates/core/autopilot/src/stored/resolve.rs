@@ -95,7 +95,7 @@ impl SettingKeys {
         SettingKeys { cluster_id, revision, changes }
     }
 
-    /// From the response to a range over [`super::PREFIX`].
+    /// Builds the keys from the response to a range over [`super::PREFIX`].
     pub fn of_range(cluster_id: u64, revision: i64, pairs: &[KeyValue]) -> SettingKeys {
         let put = |pair: &KeyValue| Change {
             key: pair.key.to_vec(),

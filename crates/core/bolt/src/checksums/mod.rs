@@ -36,7 +36,7 @@ impl fmt::Display for Damage {
 }
 
 pub(crate) struct Checksums {
-    /// By page id.
+    /// The checksums, indexed by page id.
     sums: RwLock<Vec<PageSum>>,
     /// Set while a database without valid checksums is opened. Pages then get their checksums when they are read.
     is_learning: AtomicBool,

@@ -10,7 +10,7 @@ const VERSION: u32 = 2;
 /// The header and the fields up to the checksum.
 pub(crate) const META_LEN: usize = 80;
 const CHECKSUM_AT: usize = 72;
-/// With the stamp.
+/// The length including the stamp.
 pub(crate) const STAMPED_LEN: usize = META_LEN + 4;
 /// With the seal, which follows the stamp.
 pub(crate) const SEALED_LEN: usize = STAMPED_LEN + 4;

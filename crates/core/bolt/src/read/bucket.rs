@@ -20,7 +20,7 @@ pub(crate) enum Root {
 /// The branch above a leaf.
 pub(super) struct LeafParent {
     pub page: Page,
-    /// Of the leaf in the branch.
+    /// The position of the leaf in the branch.
     pub position: usize,
     /// The root has depth 0.
     pub depth: usize,

@@ -18,7 +18,7 @@ const MISMATCHES_MAX: u32 = 3;
 /// The pages that a copy has so far.
 #[derive(Default)]
 pub struct LiveCopy {
-    /// By page id.
+    /// The checksums, indexed by page id.
     sums: Vec<PageSum>,
     /// The pages that the last round could not copy, with their checksums and the number of such rounds.
     mismatches: BTreeMap<u64, (PageSum, u32)>,

@@ -1,4 +1,4 @@
-//! Reads what is intact in a damaged tree, and checks guesses about the rest against the checksums.
+//! Reads what is intact in a damaged tree, and uses the checksums to verify reconstructions of the damaged pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::write::Node;
 #[derive(Clone, Debug)]
 pub struct UnreadablePage {
     pub id: u64,
-    /// The page that the errors of readers name. It may be an overflow page.
+    /// The page ID that read errors report. It may be an overflow page.
     pub failing_id: u64,
     /// The keys below it are at least `low`, and less than `high`.
     pub low: Option<Bytes>,
@@ -23,7 +23,7 @@ pub struct UnreadablePage {
     /// False if it may be a branch.
     pub is_leaf: bool,
     pub(crate) sum: PageSum,
-    /// What the file has in its place, if that looks like a leaf.
+    /// The damaged content of the page, if it can be decoded as a leaf.
     unchecked: Option<Page>,
     depth: usize,
 }
@@ -56,7 +56,7 @@ impl UnreadablePage {
         let (mut syndrome, mut position) = (right ^ crc32c(page.bytes()), page.bytes().len());
         let mut crcs = Vec::new();
         for value in (0..page.count()).rev().filter(|i| !page.is_bucket(*i)).map(|i| page.value_range(i)) {
-            // Only a damaged element points behind its successor.
+            // A value can only end after the next one if its element is damaged.
             let Some(distance) = position.checked_sub(value.end) else { return Vec::new() };
             (syndrome, position) = (rewind(syndrome, distance), value.end);
             crcs.push(crc32c(&page.bytes()[value]) ^ syndrome);
@@ -167,7 +167,7 @@ impl ReadTx {
     }
 }
 
-/// A page, with what its ancestors say about it.
+/// A page, with the key range and the depth that follow from its ancestors.
 struct Subtree {
     id: u64,
     low: Option<Bytes>,

@@ -7,7 +7,7 @@ use crate::page::{Meta, SEALED_LEN};
 use crate::page_store::Source;
 
 impl ReadTx {
-    /// The worst damage that any reader of this database has met.
+    /// The worst damage that any reader of this database has found.
     pub fn damage(&self) -> Option<Damage> {
         self.shared().store.checksums.as_ref()?.damage()
     }

@@ -7,7 +7,7 @@ use wal::WalError;
 
 use super::{DbFault, Leftover, LogCoverage};
 
-/// No other voter counts on the missing entries.
+/// The advice for the case that no other voter relies on the missing entries.
 const GO_ON_ALONE: &str = ", or was copied before the database. This member is the only voter: to go on from its database, \
                            start it once with `--force-new-cluster`";
 
@@ -66,14 +66,14 @@ pub enum BootError {
          Was the raft log corrupted, truncated, or lost?", wal.display()
     )]
     CommitBeyondLog { wal: PathBuf, commit: u64, last_index: u64 },
-    /// The same, by the [`wal::CommitMark`].
+    /// Committed entries are missing, according to the [`wal::CommitMark`].
     #[error(
         "{} says that entry {commit} was committed and synced, but the write-ahead log ends at {last_index}: \
          the log is truncated. If you have overwritten it with an older copy on purpose, go on with `rm {}`",
         mark.display(), mark.display()
     )]
     LogBehindMark { mark: PathBuf, commit: u64, last_index: u64 },
-    /// The same, by the word of a leader.
+    /// Committed entries are missing, according to a leader.
     #[error("the log lacks entries that this member has acknowledged, as {} records", mark.display())]
     LostEntries { mark: PathBuf },
     /// The data directory can no longer be used. The caller exits cleanly.

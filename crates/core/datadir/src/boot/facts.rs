@@ -15,7 +15,7 @@ pub(super) fn of_directory(options: &BootOptions, dir: &MemberDir, start: &LogSt
     });
     DirectoryFacts {
         is_forced: options.force_new_cluster,
-        // What is wrong with the database shows when it is opened.
+        // A fault of the database is reported later, when it is opened.
         database_index: skipped::applied_index(&options.disk, &dir.db()),
         origin: stale::origin(disk, dir),
         snapshot_index: start.record.index,

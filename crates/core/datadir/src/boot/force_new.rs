@@ -94,7 +94,7 @@ fn changes_to_alone(own: u64, url: &str, members: &BTreeSet<u64>, voters: &BTree
     let mut changes = Vec::new();
     if !voters.contains(&own) {
         let member = Member { id: own, peer_urls: vec![url.into()], ..Member::default() };
-        // a learner is already a member and has to be promoted instead
+        // A learner is already a member and has to be promoted instead.
         let context = match members.contains(&own) {
             true => ChangeContext { member, is_promote: true }.to_json(),
             false => member.to_json(),

@@ -1,5 +1,5 @@
-//! Tells a database of another cluster from this member's own. The file has no cluster ID, but it remembers every member
-//! that its cluster has ever had.
+//! Distinguishes a database of another cluster from this member's own. The file has no cluster ID, but it remembers
+//! every member that its cluster has ever had.
 
 use mvcc::{Bucket, Image, MetaKey};
 use prost::Message;
@@ -10,7 +10,8 @@ use proto::walpb;
 pub struct CertainMembers(Vec<(u64, u64)>);
 
 impl CertainMembers {
-    /// Those of the snapshot, and the founders. Later additions may have been refused when they were applied.
+    /// Collects the members in the snapshot, and the initial members of the cluster. Later additions may have been
+    /// refused when they were applied.
     pub fn of(snapshot: &walpb::Snapshot, entries: &[Entry]) -> CertainMembers {
         let in_snapshot = snapshot.conf_state.iter().flat_map(|conf| conf.voters.iter().chain(&conf.learners));
         let founding =

@@ -19,7 +19,7 @@ use super::{BootError, BootOptions, InitialMember, OpenedMember};
 /// What the members of a running cluster report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExistingCluster {
-    /// From the response header.
+    /// The cluster ID from the response header.
     pub cluster_id: u64,
     /// The first response to `/members`.
     pub members: Vec<Member>,
@@ -31,7 +31,7 @@ pub struct ExistingCluster {
     pub resolved: BTreeMap<String, String>,
     /// Why a name could not be resolved.
     pub resolve_error: Option<String>,
-    /// Whether the member has just added itself with `--join`. Its own `--max-learners` must not end it now.
+    /// Whether the member has just added itself with `--join`. Its own `--max-learners` must then not stop it.
     pub has_admitted_it: bool,
 }
 
@@ -131,7 +131,7 @@ impl ExistingCluster {
     pub fn check_versions(&self, own: Version) -> Result<(), BootError> {
         let mut highest = own.minor_line();
         highest.minor += u64::from(self.downgrade_enabled);
-        // ignores `not_decided`
+        // This ignores `not_decided`.
         for version in self.cluster_versions.iter().filter_map(|(_, text)| text.parse::<Version>().ok()) {
             if version < Version::V3_0 || version > highest {
                 return Err(BootError::Incompatible);

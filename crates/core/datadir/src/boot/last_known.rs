@@ -15,9 +15,9 @@ use super::skipped;
 pub struct LastKnown {
     pub member_id: u64,
     pub cluster_id: u64,
-    /// Including this one. Without a `.snap` file, some may lack their peer URLs.
+    /// All members, including this one. Without a `.snap` file, some may lack their peer URLs.
     pub members: Vec<Member>,
-    /// Of the newest snapshot, or of a later entry that is damaged. The log can't continue an older database.
+    /// The index of the newest snapshot, or of a later entry that is damaged. The log can't continue an older database.
     pub snapshot_index: u64,
     /// Whether the member has last run on these very files. Otherwise they may be an older copy.
     pub is_log_whole: bool,

@@ -41,7 +41,7 @@ pub use self::join::{ExistingCluster, JoinedCluster};
 pub use self::last_known::{LastKnown, members_of_log};
 pub use self::leftovers::{DbFault, Leftover, LogCoverage};
 
-/// With less, each commit would hold up the applier.
+/// The lowest limit for unwritten changes. With a lower one, each commit would block the applier.
 const UNWRITTEN_BYTES_MIN: usize = 4 << 20;
 
 /// A member of the initial cluster.
@@ -137,7 +137,7 @@ impl BootOptions {
             quota: Quota::from_flag(self.quota_backend_bytes),
             lease_checkpoint_persist: self.node.lease_checkpoint_persist,
             cache_bytes: self.backend_cache_bytes,
-            // They are the changes of the entries that the log holds in memory.
+            // The unwritten changes come from the entries that the log holds in memory, so they get the same limit.
             unwritten_bytes_max: self.node.log_bytes_max.max(UNWRITTEN_BYTES_MIN),
             checksums_path: Some(dir.checksums()),
             index_path: Some(dir.key_index()),
@@ -192,7 +192,7 @@ pub enum BootNote {
     RebuildsDb { path: PathBuf },
     /// One of Quorate's own files was removed, because it described files that have been replaced.
     Stale { path: PathBuf },
-    /// The member goes on from its database, although the log ends before the database's last entry.
+    /// The member continues from its database, although the log ends before the database's last entry.
     SkippedEntries { last_index: u64, consistent_index: u64 },
     /// The log ends before an entry that this member has committed. It is a copy, which may be older on purpose, or the
     /// start is forced.
@@ -208,7 +208,7 @@ struct OpenedMember {
     wal: Wal,
     hard_state: HardState,
     log: InitialLog,
-    /// Of the newest snapshot on disk. The log may begin later.
+    /// The index of the newest snapshot on disk. The log may begin later.
     snapshot_index: u64,
     state: State,
     state_options: StateOptions,

@@ -31,7 +31,7 @@ pub(super) fn restart(
     notes: &mut Vec<BootNote>,
 ) -> Result<OpenedMember, BootError> {
     let snap_files = SnapFiles::new(options.disk.clone(), &dir.snap());
-    // After a skip the log continues the database, so there is at most one.
+    // After a skip the log continues the database, so the loop repeats at most once.
     loop {
         let mut log = open_log(options, dir, &snap_files, notes)?;
         decision::check_origin(&log.directory, &log.facts).map_err(|why| refuse(why, options, dir, &log, None))?;
@@ -90,7 +90,8 @@ fn open_log(
     Ok(OpenLog { directory, facts, start, contents, wal })
 }
 
-/// Fails if the log ends before its mark. Opening cuts off what follows the last good record, so a hole must be noticed here.
+/// Fails if the log ends before its commit mark. Opening cuts off what follows the last good record, so a hole must be
+/// noticed here.
 fn open_wal(
     options: &BootOptions,
     dir: &MemberDir,
@@ -198,7 +199,8 @@ fn after_snapshot(options: StateOptions, LogStart { record, json }: &LogStart) -
     StateOptions { v2_snapshot, snapshot_conf_state: record.conf_state.clone(), ..options }
 }
 
-/// Lets the log go on from the database, as from a leader's snapshot. The entries that the log has only matter for the v2 tree.
+/// Continues the log after the database's last entry, as after a leader's snapshot. The entries that the log has only
+/// matter for the v2 tree.
 fn skip_to_database(mut state: State, log: OpenLog, commit: u64, files: &SnapFiles) -> Result<(), BootError> {
     let OpenLog { contents, mut wal, .. } = log;
     for entry in contents.entries.iter().take_while(|entry| entry.index <= commit) {
@@ -237,7 +239,7 @@ fn log_snapshot_record(newest: &walpb::Snapshot, records: usize) {
     );
 }
 
-/// The database is open, and the log goes on from the snapshot at this index.
+/// The database is open, and the log continues from the snapshot at this index.
 fn log_backend(state: &State, snapshot_index: u64) {
     tracing::info!(
         "consistent-index" = state.consistent().index,

@@ -21,7 +21,7 @@ const V2_PATH_TAG: u8 = 0x1a;
 /// Below 3.6, members publish these through v2 requests. The database has them too.
 const V2_CLUSTER_PATHS: [&[u8]; 2] = [b"/0/version", b"/0/members/"];
 
-/// The last entry of a database. One that can't be read makes up for nothing.
+/// The last entry of a database. An unreadable database can't replace any lost entry.
 pub(crate) fn applied_index(disk: &Arc<dyn Disk>, db: &Path) -> u64 {
     consistent_index(disk, db).unwrap_or(0)
 }

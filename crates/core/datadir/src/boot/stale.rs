@@ -18,13 +18,14 @@ pub fn origin(disk: &dyn Disk, dir: &MemberDir) -> Origin {
     Origin::of(disk, &dir.db(), &dir.checksums())
 }
 
-/// For a member that begins a new log.
+/// Removes the files about the previous member, when a member begins a new log.
 pub(super) fn forget_member(disk: &dyn Disk, dir: &MemberDir, notes: &mut Vec<BootNote>) -> Result<(), BootError> {
     let own = layout::NAMES.iter().filter(|name| (name.parent, name.owner) == (Parent::Member, Owner::Quorate));
     forget(disk, dir, own.copied(), notes)
 }
 
-/// For a database that is foreign to the checksums. It gets new ones, so the next start could no longer tell.
+/// Removes the files about the previous database, if the checksums belong to another one. This must happen now: the
+/// database gets new checksums, so the next start could not detect the replacement.
 pub(super) fn forget_database(disk: &dyn Disk, dir: &MemberDir, notes: &mut Vec<BootNote>) -> Result<(), BootError> {
     forget(disk, dir, [layout::VERDICT, layout::SETTINGS], notes)
 }
@@ -61,13 +62,13 @@ pub(super) fn forget_twins(disk: &dyn Disk, dir: &MemberDir) {
     for name in [layout::CHECKSUMS, layout::KEY_INDEX] {
         for extension in ["new", "new.tmp"] {
             let twin = dir.path(name).with_added_extension(extension);
-            // One that stays only takes space.
+            // A failure is ignored, because a leftover file only takes space.
             let _stays = disk.exists(&twin).and_then(|exists| if exists { disk.remove_file(&twin) } else { Ok(()) });
         }
     }
 }
 
-/// Quorate 0.2.0 has installed a fetched database at its next start. Nothing says which log that database was meant for, so
+/// Quorate 0.2.0 installed a fetched database at its next start. Nothing says which log that database was meant for, so
 /// it is only kept as a precaution. A member that is still damaged fetches another one.
 pub(super) fn set_old_repair_aside(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) -> Result<(), BootError> {
     let staged = dir.path(layout::OLD_REPAIR);

@@ -24,9 +24,10 @@ pub struct Identity {
     pub member_id: u64,
     /// 0 if it knows none.
     pub leader: u64,
-    /// The members that it counts as removed. Members of etcd don't tell.
+    /// The members that it counts as removed. Members of etcd don't report them.
     pub removed: Vec<u64>,
-    /// Random at each start, so that a member can tell a copy of its data directory from itself. 0 if it doesn't tell.
+    /// Random at each start, so that a member can tell a copy of its data directory from itself. 0 if the member
+    /// doesn't report it.
     #[serde(default)]
     pub process: u64,
 }

@@ -1,8 +1,9 @@
 //! How empty members agree on a new cluster.
 //!
-//! Each agrees durably to the list of all, and starts once it sees that all have agreed, or that one runs. A member
-//! agrees to a second list only if that accounts for everybody on its first. So a founder that runs, and has kept its
-//! disk, is missing among the empty members of any later list, and no such list gets all its agreements.
+//! Each member durably agrees to the list of all founders. It starts once it sees that all have agreed, or that one of
+//! them is running. A member agrees to a second list only if that accounts for everybody on its first. So a founder
+//! that runs, and has kept its disk, is missing among the empty members of any later list, and no such list gets all
+//! its agreements.
 
 use node::{cluster_id, member_id};
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,7 @@ impl Founding {
         FirstStart { members: self.0.iter().map(initial).collect(), token: self.token(), existing: None }
     }
 
-    /// Whether it has that founder's disk, or a new disk in its place.
+    /// Whether this list contains that founder, with the same disk or with a new one in its place.
     fn accounts_for(&self, earlier: &Founder) -> bool {
         self.0.iter().any(|founder| founder.nonce == earlier.nonce || founder.peer_urls == earlier.peer_urls)
     }

@@ -4,9 +4,9 @@
 //! A member without a log never takes an ID from the list of members: an earlier disk may have voted with it. It starts
 //! only with the ID that its own addition has returned, or that follows from a founding which this disk has agreed to.
 //!
-//! `addresses` judges, while the member runs, whether they lead to another cluster too. `removal` judges whether a member
-//! that was told of its removal may give up its data. `strangers` notices members of another cluster that call this one.
-//! `unused` judges whether a member with a log may start anew.
+//! `addresses` judges, while the member runs, whether the addresses of `--join` lead to another cluster too. `removal`
+//! judges whether a member that was told of its removal may give up its data. `strangers` notices members of another
+//! cluster that call this one. `unused` judges whether a member with a log may start anew.
 
 pub mod addresses;
 mod founding;
@@ -30,12 +30,12 @@ use crate::boot::{ExistingCluster, InitialMember};
 /// Members call each peer at least once a second. A call counts for this long, and after listening for this long without
 /// one, a member knows that nobody calls.
 pub const CALL_WINDOW: Duration = Duration::from_secs(2);
-/// After removing so many earlier members without getting to its start, a member stops.
+/// A member stops after it has removed this many of its earlier IDs without managing to start.
 const REMOVALS_MAX: u32 = 4;
-/// A member that was removed so often within [`REJOIN_WINDOW`] waits before it joins again.
+/// A member that was removed this many times within [`REJOIN_WINDOW`] waits before it joins again.
 const RECENT_SET_ASIDES_MAX: usize = 3;
 const REJOIN_WINDOW: Duration = Duration::from_secs(3600);
-/// With so many old data directories it stops.
+/// A member stops if it has this many old data directories.
 const SET_ASIDES_MAX: usize = wal::aside::KEPT_MAX;
 
 /// What a member without a log keeps on its disk. It must be gone before the member sends its first message.
@@ -44,7 +44,7 @@ const SET_ASIDES_MAX: usize = wal::aside::KEPT_MAX;
 pub struct Record {
     /// A random text that tells this disk from earlier ones of the member.
     pub nonce: String,
-    /// The newest last.
+    /// The foundings that this member has agreed to, oldest first.
     pub agreed: Vec<Founding>,
     /// The subdirectory with the earlier data of this member.
     pub set_aside: Option<String>,
@@ -57,9 +57,9 @@ pub struct Record {
 }
 
 impl Record {
-    /// Comes before [`Step::Remove`], whose response may get lost.
+    /// Must be called before [`Step::Remove`] is carried out, because its response may get lost.
     pub fn note_earlier(&mut self, id: u64, cluster: &ClusterView) {
-        // Somebody has given it a place again.
+        // The member has been added to the cluster again.
         self.set_aside = None;
         self.was_voter |= cluster.members.iter().any(|member| member.id == id && !member.is_learner);
     }
@@ -85,7 +85,7 @@ pub struct Offer {
 /// What an address has answered.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// With the cause. It may be a member that has data.
+    /// There was no usable answer, for this reason. The address may still belong to a member that has data.
     Nothing(String),
     Empty(Offer),
     /// A member has refused the credentials.
@@ -114,10 +114,10 @@ pub struct ClusterView {
     pub stored: Stored,
     /// Whether the leader is about to rewrite the keys of the settings, so that the token may be wrong or missing.
     pub rewrites_settings: bool,
-    /// Those whom the autopilot would replace. Their places count as free.
+    /// The members that the autopilot would replace. Their places count as free.
     pub dead: Vec<u64>,
     pub leader: u64,
-    /// Those from whom the leader has just heard, if it tells.
+    /// The members from which the leader has just heard, if it reports them.
     pub heard: Vec<u64>,
     /// The leader's `--max-learners`; `None` if a member may apply another limit.
     pub learners_max: Option<usize>,
@@ -154,11 +154,11 @@ pub struct PeerCall {
 
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
-    /// By address.
+    /// The answer of each address.
     pub answers: Vec<(String, Answer)>,
     /// The clusters that run at the peer URLs of agreed foundings. A member serves no clients before it has a majority.
     pub founded: Vec<u64>,
-    /// Those of the last [`CALL_WINDOW`].
+    /// The calls within the last [`CALL_WINDOW`].
     pub calls: Vec<PeerCall>,
     /// Whether the member has listened for calls during all of that time.
     pub has_listened: bool,
@@ -193,7 +193,7 @@ pub struct FirstStart {
 #[derive(Clone, Debug)]
 pub struct Joiner {
     pub name: String,
-    /// Sorted.
+    /// The member's peer URLs, sorted.
     pub peer_urls: Vec<String>,
     pub size: Option<usize>,
     pub token: String,
@@ -369,8 +369,8 @@ impl Joiner {
     }
 }
 
-/// A name and a peer URL don't prove that this machine has taken the member's place: a twin has both. The proof is that
-/// the leader looks for that member here, and does not hear from it.
+/// A name and a peer URL don't prove that this machine has taken the member's place: a duplicate of the machine has
+/// both. The proof is that the leader looks for that member here, and does not hear from it.
 fn replace(earlier: &Member, cluster: &ClusterView, record: &Record, survey: &Survey) -> Step {
     let id = earlier.id;
     let name = name_of(earlier);

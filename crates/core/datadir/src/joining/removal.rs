@@ -1,7 +1,8 @@
 //! Whether a member that a peer has called removed may set its data aside, and join again.
 //!
-//! One peer's word is enough to stop, as in etcd. But a member that was started with `--force-new-cluster` says the same
-//! to all others, although they may have writes that it lacks. If they followed it, those writes would leave the cluster.
+//! A report from one peer is enough to stop the member, as in etcd. But a member that was started with
+//! `--force-new-cluster` says the same to all others, although they may have writes that it lacks. If they followed it,
+//! those writes would leave the cluster.
 
 use state::members::Membership;
 
@@ -34,9 +35,10 @@ pub fn judge(own_id: u64, cluster_id: u64, own: &Membership, survey: &Survey) ->
     let Some(view) = disowning.next() else { return Verdict::Unknown };
     let voters = view.members.iter().filter(|member| !member.is_learner).count();
     let majority = autopilot::majority(own.voters().count());
-    // A forced member keeps the size of the old cluster.
+    // A member that was started with `--force-new-cluster` keeps the size setting of the old cluster.
     let has_shrunk = view.stored.size.is_some_and(|size| size <= voters && size < own.voters().count());
-    // Empty machines may have joined it. Those whom it has dropped could have gone on without it if they are a majority.
+    // Empty machines may have joined it. The voters that it has dropped could have gone on without it if they are a
+    // majority.
     let dropped = own.voters().filter(|voter| view.members.iter().all(|member| member.id != voter.id)).count();
     if has_shrunk || (voters >= majority && dropped < majority) { Verdict::Confirmed } else { Verdict::Disputed }
 }

@@ -60,7 +60,7 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
     if has_log && !unfinished::owns_log(disk, &to) {
         return Err(ToolError::Wal(WalError::Exists { dir: to.wal().to_owned() }));
     }
-    // locked until the end, so that no server can change the other files either
+    // The database stays locked until the end, so that no server can change the other files either.
     let database = if options.with_v3 { Some(read_db(&options.disk, &from.db())?) } else { None };
     let records = wal::valid_snapshot_records(disk, from.wal())?;
     // Without a file, only the whole log has the v2 tree.
@@ -78,11 +78,12 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
             None => empty_database(options, &to.db(), contents.hard_state.commit)?,
         }
         SnapFiles::new(options.disk.clone(), &to.snap()).save(&start.to_file())?;
-        // That of the file, if there is one. The record in the source's log contains no members up to 3.4.
+        // Use the record of the snapshot file, if there is one. The record in the source's log contains no members up
+        // to 3.4.
         let record = Some(start.record).filter(|record| record.index > 0);
         write_log(options, to.wal(), contents.hard_state, contents.entries, record)
     };
-    // What others have put there is not ours to remove.
+    // Files that something else has put there must not be removed.
     if disk.exists(&to.member()).unwrap_or(true) && !unfinished::is_marked(disk, to.data_dir()) {
         to.prepare(disk)?;
         write()?;
@@ -101,7 +102,7 @@ fn omit_entries(entries: &mut [Entry], with_v3: bool) -> Result<OmittedEntries, 
             Command::ConfChange(_) => &mut left_out.conf_changes,
             Command::V2(request) if request.method == "PUT" && is_attributes(&request.path) => &mut left_out.attributes,
             Command::ClusterMemberAttrSet(_) => &mut left_out.attributes,
-            // the members' own requests have no caller
+            // The members' own requests have no caller.
             _ if !with_v3 && decoded.caller.is_some() => &mut left_out.v3,
             _ => continue,
         };

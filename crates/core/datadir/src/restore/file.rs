@@ -18,7 +18,7 @@ const REVISION_BYTES: usize = 17;
 /// The result of `snapshot status`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileStatus {
-    /// Over all pairs in all buckets.
+    /// The hash over all pairs in all buckets.
     pub hash: u32,
     /// Main revision of the last record.
     pub revision: i64,
@@ -113,7 +113,7 @@ pub fn hash_kv(disk: Arc<dyn Disk>, path: &Path, revision: i64) -> Result<HashKv
 
 /// Rewrites the database of a data directory without free pages.
 ///
-/// `begins` hears the sizes before; those after are returned.
+/// `begins` is called with the sizes before the defragmentation. The sizes after it are returned.
 pub fn defragment(
     disk: Arc<dyn Disk>,
     data_dir: &Path,

@@ -17,7 +17,7 @@ const ROUNDS_MAX: usize = 1000;
 pub(super) fn open_checked(disk: &Arc<dyn Disk>, db: &Path, checksums: &Path) -> Option<bolt::Db> {
     let unlocked: Arc<dyn Disk> = Arc::new(Unlocked(disk.clone()));
     let options = bolt::Options { read_only: true, checksums: Some(checksums.to_owned()), ..bolt::Options::default() };
-    // Whoever goes on without checksums meets the same errors again, and reports them.
+    // A caller that continues without checksums gets the same errors again, and reports them.
     let open = || bolt::Db::open(unlocked.clone(), db, options.clone()).ok();
     (0..OPEN_ATTEMPTS).find_map(|_| open().filter(|db| db.note().is_some()))
 }

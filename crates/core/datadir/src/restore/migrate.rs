@@ -27,7 +27,7 @@ pub enum MigrateResult {
     },
 }
 
-/// What refuses a migration without force.
+/// An obstacle that prevents a migration unless it is forced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The log contains entries that require this newer release.
@@ -96,7 +96,7 @@ pub fn convert_database(disk: &Arc<dyn Disk>, path: &Path, target: Version) -> R
 
 fn cluster_version(store: &Store) -> Result<Option<Version>, ToolError> {
     let text = store.image().get(Bucket::Cluster, Bucket::CLUSTER_VERSION)?;
-    // What is no version stops no server.
+    // A value that is not a valid version does not prevent a server from starting.
     Ok(text.and_then(|text| String::from_utf8_lossy(&text).parse().ok()).map(Version::minor_line))
 }
 

@@ -109,7 +109,7 @@ fn check(options: &RestoreOptions) -> Result<(MemberDir, Vec<Member>, u64), Tool
     Ok((dir, initial_members, own))
 }
 
-/// Makes a member's directory of one that has only a database.
+/// Turns a directory that contains only a database into a member's data directory.
 fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own: u64) -> Result<Restored, ToolError> {
     let last = EntryId { term: TERM, index: members.len() as u64 };
     let (bumped_to, old_ids) = rewrite_db(options, &dir.db(), &members, last)?;

@@ -19,7 +19,7 @@ pub(super) struct Unfinished<'a> {
 }
 
 pub(crate) fn is_marked(disk: &dyn Disk, data_dir: &Path) -> bool {
-    // What is wrong with the directory shows in the next step.
+    // A problem with the directory is reported by the next step.
     disk.exists(&marker(data_dir)).unwrap_or(false)
 }
 
@@ -52,7 +52,7 @@ impl<'a> Unfinished<'a> {
         let created = dir.prepare(disk).map_err(|error| ToolError::from(error).into()).and_then(|_| create());
         match &created {
             Ok(_) => unfinished.unmark()?,
-            // The first error is the one to report, and what stays is marked.
+            // Only the first error is reported. Whatever can't be removed stays marked as unfinished.
             Err(_) => drop(unfinished.undo()),
         }
         created

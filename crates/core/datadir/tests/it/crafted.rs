@@ -192,7 +192,7 @@ pub fn edit_database(disk: &MemDisk, edit: impl FnOnce(&mut bolt::WriteTx)) {
     tx.commit().unwrap();
 }
 
-/// Changes so many bytes of a text in a file. Checksums can correct one byte.
+/// Changes this many bytes of a text in a file. Checksums can correct one byte.
 pub fn damage(disk: &MemDisk, path: &str, text: &str, bytes: u64) {
     let start = read(disk, path).windows(text.len()).position(|part| part == text.as_bytes()).unwrap() as u64;
     (start..start + bytes).for_each(|offset| disk.corrupt(Path::new(path), offset, 4).unwrap());

@@ -9,7 +9,7 @@ use crate::tools::read;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A member with so many values of 1000 bytes in its file, of which every third is deleted.
+/// A member with this many values of 1000 bytes in its file, of which every third is deleted.
 fn thinned(disk: &MemDisk, keys: usize) -> Member {
     let mut member = start(disk);
     for key in 0..keys {

@@ -129,7 +129,8 @@ pub struct RecordScan {
 
 enum Stage {
     Start,
-    /// With the result of the last move of the cursor. A failure waits there until the record before it has been returned.
+    /// Reads the file. Holds the cursor and the result of its last move, so an error is held back until the record
+    /// before it has been returned.
     File(Box<bolt::Cursor>, bolt::Result<Option<(Bytes, Bytes)>>),
     /// Index of the frozen overlay (`frozen.len()` = the live overlay), and position in its records.
     Overlay(usize, usize),
@@ -157,7 +158,7 @@ impl RecordScan {
         }
     }
 
-    /// The next record of any layer, including swept ones.
+    /// The next record of any layer, including those that a compaction has removed but that are still stored.
     fn step(&mut self) -> Result<Option<Record>> {
         loop {
             match std::mem::replace(&mut self.stage, Stage::End) {

@@ -25,7 +25,7 @@ pub struct RecordDigest {
 /// What is stored with the checksums of each commit, so that a start need not read the records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Note {
-    /// Of the records in the store.
+    /// The sum over the records in the store.
     pub sum: u64,
     /// See [`Store::is_verified`].
     pub is_verified: bool,

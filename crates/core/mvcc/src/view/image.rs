@@ -91,7 +91,7 @@ impl Image {
         self.layers.file.tx().open_readers()
     }
 
-    /// The worst damage that any read of the file has met.
+    /// The worst damage that any read of the file has found.
     pub fn damage(&self) -> Option<bolt::Damage> {
         self.layers.file.tx().damage()
     }

@@ -1,4 +1,5 @@
-//! Events that stay in the store until they are sent, so that a large revision costs each watcher only a piece of it.
+//! Events that stay in the store until they are sent, so that a large revision never has to be in memory as a whole for
+//! each watcher.
 
 use bytes::{Bytes, BytesMut};
 
@@ -17,7 +18,7 @@ use crate::view::{EventScan, View};
 /// The events of one response, all of one revision, that are not read yet.
 #[derive(Clone, Debug)]
 pub struct StoredEvents {
-    /// `None` if it was given up.
+    /// The view from which the events are read; `None` after [`StoredEvents::give_up`] has released it.
     view: Option<View>,
     target: WatchTarget,
     no_put: bool,
@@ -33,7 +34,7 @@ pub struct StoredEvents {
 struct Span {
     first: Revision,
     count: usize,
-    /// Encoded lengths.
+    /// The total encoded length of the events.
     bytes: usize,
     largest_len: usize,
 }
@@ -47,7 +48,7 @@ impl StoredEvents {
         self.len() == 0
     }
 
-    /// The most that [`StoredEvents::read`] returns.
+    /// An upper bound on the number of bytes that [`StoredEvents::read`] returns.
     pub fn read_bytes_max(&self, bytes_min: usize) -> usize {
         self.rest.bytes.min(bytes_min + self.rest.largest_len)
     }
@@ -85,7 +86,7 @@ impl StoredEvents {
         Ok(out.freeze())
     }
 
-    /// Continues in a newer view if that has the same events and previous values, so that the old one can go.
+    /// Continues in a newer view if that has the same events and previous values, so that the old one can be released.
     pub fn move_to(&mut self, newer: &View) -> bool {
         let is_kept = self.view.as_ref().is_some_and(|view| view.is_kept_in(newer, self.rest.first.main - 1));
         if is_kept {
@@ -110,7 +111,7 @@ pub(super) struct StoredPlan {
 }
 
 impl StoredPlan {
-    /// `revision` is that of the header.
+    /// `revision` is the revision for the header of the responses.
     pub(super) fn new(watcher: &Watcher, revision: i64, fragment_bytes: usize) -> StoredPlan {
         let empty = StreamResponse::control(ResponseKind::Events, watcher.id, revision);
         let fragment_len = fragment_bytes.saturating_sub(empty.encoded_len() + FRAGMENT_FLAG);

@@ -1,8 +1,8 @@
 //! What the applier does about a damaged database.
 //!
-//! Sweeps and shrinking can wait, so they only end. An entry whose effect depends on damaged data can be neither applied
-//! nor skipped, and neither can a commit. The applier then *stalls*: it applies and commits nothing more, while the member
-//! goes on voting and appending. It goes on when its database has been replaced.
+//! Sweeps and shrinking can wait, so damage only aborts them. An entry whose effect depends on damaged data can be
+//! neither applied nor skipped, and neither can a commit. The applier then *stalls*: it applies and commits nothing
+//! more, while the member goes on voting and appending. It goes on when its database has been replaced.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(super) struct Damage {
 }
 
 impl Applier {
-    /// Why work of the applier has failed for damage.
+    /// The error with which damage has made the applier's work fail, if any.
     pub fn damage(&self) -> Option<&str> {
         self.damage.failure.as_deref()
     }
@@ -53,7 +53,7 @@ impl Applier {
         self.damage.failure.get_or_insert_with(|| failure.to_string());
     }
 
-    /// Whether shrinking should wait, because it could meet damage again and again.
+    /// Whether shrinking should wait, because it could run into the same damage again and again.
     pub(super) fn avoids_maintenance(&self) -> bool {
         self.damage.failure.is_some() || self.state.image().damage().is_some_and(|damage| !damage.is_corrected)
     }
@@ -73,7 +73,7 @@ impl Applier {
         }
     }
 
-    /// The database has been replaced.
+    /// Called when the database has been replaced.
     pub(super) fn forget_damage(&mut self, out: &mut ApplierOutput) {
         if std::mem::take(&mut self.damage).is_stalled {
             out.driver.push(Event::Stalled(false));

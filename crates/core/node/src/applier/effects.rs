@@ -27,11 +27,11 @@ impl BatchResult {
 /// Replies that are held back.
 #[derive(Default)]
 pub(super) struct DelayedReplies {
-    /// Quota exceeded: until the alarm is raised or the deadline has passed.
+    /// Replies to requests that exceeded the quota. They wait until the alarm is raised or the deadline has passed.
     no_space: Vec<(Duration, Reply)>,
-    /// Physical compactions: until the sweep has reached the revision …
+    /// Replies to physical compactions that wait until the sweep has reached their revision.
     physical: Vec<(i64, Reply)>,
-    /// … and a commit has followed.
+    /// Replies to physical compactions that have been swept, and wait for the next commit.
     swept: Vec<Reply>,
 }
 

@@ -22,7 +22,7 @@ impl Applier {
         now: Now,
     ) -> Result<bool, ApplierError> {
         let metadata = snapshot.metadata.clone().unwrap_or_default();
-        // raft ignores a snapshot that is not after its commit index
+        // Raft ignores a snapshot that is not after its commit index.
         let applied = self.applied_index();
         assert!(metadata.index > applied, "snapshot {} would replace the newer state at {applied}", metadata.index);
         assert!(!self.commits.is_running(), "snapshot {} would replace the file during a job", metadata.index);
@@ -59,7 +59,7 @@ impl Applier {
         let readable = self.state.reader().view().applied_entry().index;
         assert_eq!(readable, metadata.index, "readers must see the installed snapshot");
         log_stage("applied", metadata.index, metadata.index);
-        // the log after the snapshot is empty, so it contains no entry that is too new for a storage downgrade
+        // The log after the snapshot is empty, so it contains no entry that is too new for a storage downgrade.
         self.newest_entry = Version::V3_0;
         self.newest_unsealed = Version::V3_0;
         out.skipped_effects = true;
@@ -86,7 +86,7 @@ impl Applier {
         self.sweeps.due = Some(now.monotonic);
         self.migrate_at = now.monotonic;
         batch.members_changed = true;
-        // conf changes and requests of this batch still get their responses; its other effects are void
+        // Conf changes and requests of this batch still get their responses. Its other effects are discarded.
         let AppliedBatch { tickets, conf_changes, .. } = std::mem::take(&mut batch.applied);
         let leases = lease_changes(&self.state.reader().view());
         batch.applied =

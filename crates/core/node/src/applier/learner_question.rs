@@ -1,6 +1,6 @@
-//! An entry that adds a further learner without a limit waits until the cluster has said what became of it
-//! (`state/src/members/learner_limit.rs`). Any member that has applied the entry knows: it has that learner, or has removed
-//! it, or else has refused it.
+//! An entry that adds a further learner without a limit waits until the cluster has said whether it accepted that
+//! learner (`state/src/members/learner_limit.rs`). Any member that has applied the entry knows: it has that learner, or
+//! has removed it, or else has refused it.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ impl Applier {
         self.run(now)
     }
 
-    /// Whether the entry has to wait. The question is put once.
+    /// Whether the entry has to wait. The question is asked only once.
     pub(super) fn awaits_answer(&mut self, entry: &Entry, out: &mut ApplierOutput) -> bool {
         let Some(learner) = self.state.undecided_learner(entry) else { return false };
         if self.asked.index != entry.index {

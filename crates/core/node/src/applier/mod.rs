@@ -60,9 +60,10 @@ pub enum ApplierError {
 /// The results of a call to the applier. Deliver them in the order of the fields.
 #[derive(Default)]
 pub struct ApplierOutput {
-    /// A received snapshot has replaced the state. Watchers continue from the history, and caches are void.
+    /// A received snapshot has replaced the state. Watchers continue from the history, and caches are invalid.
     pub installed: bool,
-    /// The new state may have entries whose effects were not reported, or other users. Tokens are void then too.
+    /// Whether the new state may include entries whose effects were not reported, or different users. If so, tokens are
+    /// invalid too.
     pub skipped_effects: bool,
     /// For the tables that other threads keep: tokens, alarms, members.
     pub effects: Vec<Effect>,
@@ -311,7 +312,7 @@ impl Applier {
         Ok(out)
     }
 
-    /// A snapshot needs nothing of the old database, so it ends a stall.
+    /// A snapshot needs nothing from the old database, so it can be installed while the applier is stalled.
     fn next_item(&mut self) -> Option<QueueItem> {
         let is_snapshot = matches!(self.queue.front(), Some(QueueItem::Install(_)));
         let may_go_on = !self.repair.is_paused() && (is_snapshot || !self.is_stalled());

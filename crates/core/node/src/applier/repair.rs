@@ -22,9 +22,9 @@ pub(super) enum Repair {
     Paused,
     /// The database waits for a running job, or for the log.
     Staged(Box<StagedDb>, Reason),
-    /// The entries that have waited are applied next.
+    /// The repair was abandoned. The entries that have waited are applied next.
     Abandoned,
-    /// With the directory of the old database.
+    /// The repair has ended. A success contains the directory of the old database, if that is kept.
     Ended(Result<Option<PathBuf>, RepairError>),
 }
 
@@ -35,7 +35,7 @@ impl Repair {
 }
 
 impl Applier {
-    /// For [`StagedDb::catch_up`].
+    /// The options to pass to [`StagedDb::catch_up`].
     pub(crate) fn state_options(&self) -> StateOptions {
         self.options.state.clone()
     }
@@ -47,7 +47,7 @@ impl Applier {
         self.state.applied()
     }
 
-    /// Raft must have committed the entries of `staged`. `reason` is for keeping the old database.
+    /// Raft must have committed the entries of `staged`. `reason` says why the old database is kept.
     pub(crate) fn repair_with(&mut self, staged: StagedDb, reason: Reason) {
         self.repair = Repair::Staged(Box::new(staged), reason);
     }

@@ -6,15 +6,17 @@ use std::time::Duration;
 use super::step_size::StepSize;
 use super::{Applier, ApplierError};
 
-/// The records of a slice that is not late. Entries wait while a slice runs; a thousand records take milliseconds.
+/// The most records in a slice that starts on time. Entries wait while a slice runs; a thousand records take
+/// milliseconds.
 const SLICE_RECORDS_MAX: u128 = 100;
 const SLICE_RECORDS_MIN: u128 = 2;
 /// [`StepSize`] ends a slice of large records early, which must not cost a long pause. So a slow sweep has slices that are small
 /// enough for this pause, down to [`SLICE_RECORDS_MIN`].
 const PREFERRED_PAUSE: Duration = Duration::from_millis(1);
-/// A slice that comes late makes up for so many pauses at most.
+/// A slice that starts late makes up for at most this many missed pauses.
 const MISSED_PAUSES_MAX: u128 = 9;
-/// How often a sweep looks whether its deletions are sealed. A long pause between its batches must not add to that wait.
+/// How often a sweep checks whether its deletions are sealed. A long pause between its batches must not add to that
+/// wait.
 const SEAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Sweeps {

@@ -27,7 +27,7 @@ impl Applier {
         }
         self.log_has_v2_requests |= match peek.v2 {
             V2Form::None => false,
-            // proposed before the proposer learned about the new version
+            // The entry was proposed before its proposer learned about the new version.
             V2Form::Cluster => true,
             // From 3.6 on, a v2 request shows that the v2 API is in use, which only Quorate members support, and
             // others would follow anyway. Replayed entries may be older.
@@ -83,7 +83,8 @@ impl Applier {
                     self.report_migration(from, target);
                 }
             }
-            // A restart has come between the lower cluster version and the snapshot that it requests.
+            // The member has restarted after the cluster version was lowered, but before it took the snapshot that this
+            // requires.
             Migration::LogTooNew { .. } if self.newest_unsealed.minor_line() > target => {
                 self.commits.request_snapshot_file();
             }

@@ -105,8 +105,8 @@ impl ApplierLoop {
         self.is_stopping && self.pending_jobs == 0
     }
 
-    /// Whether an event of [`ApplierOutput::driver`] needs a turn of the driver. The others wait for its next turn, unless
-    /// [`crate::Node::waits_for_applied`]. Each event must be passed here once, in order.
+    /// Whether an event of [`ApplierOutput::driver`] must wake the driver. The others wait for its next iteration,
+    /// unless [`crate::Node::waits_for_applied`]. Each event must be passed here once, in order.
     pub fn is_urgent(&mut self, event: &Event) -> bool {
         let Event::Applied(applied) = event else { return true };
         if applied.only_advances_index(&self.last_urgent) {

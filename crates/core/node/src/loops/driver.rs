@@ -5,15 +5,15 @@ use proto::raftpb::Message;
 use super::{ApplierMessage, LogMessage};
 use crate::{Action, LinkCheck, LogRead, Node, NodeResponse, Now, Role, Ticket};
 
-/// What the [`Action`]s of one turn ask for. The caller must take everything out. It may pass in the same value again, which
-/// saves allocations.
+/// What the [`Action`]s of one iteration of the driver's loop ask for. The caller must drain all fields. It may then
+/// reuse the value, which saves allocations.
 #[derive(Default)]
 pub struct DriverOutput {
     pub roles: Vec<RoleChange>,
     pub log: Vec<LogMessage>,
     pub applier: Vec<ApplierMessage>,
     pub old_log: Vec<OldLogMessage>,
-    /// In one list, so that the transport can leave out all acknowledgements but the last.
+    /// The messages for peers. They are in one list, so that the transport can drop all acknowledgements but the last.
     pub messages: Vec<Message>,
     pub replies: Vec<(Ticket, NodeResponse)>,
     /// See [`Action::ReadReady`].
@@ -50,7 +50,8 @@ pub enum End {
     Failed(String),
 }
 
-/// Ends a turn of the driver, after the node has handled its events. Call it also at [`Node::next_wakeup`].
+/// Ends an iteration of the driver's loop, after the node has handled its events. Call it also at
+/// [`Node::next_wakeup`].
 pub fn flush_node(node: &mut Node, now: Now, output: &mut DriverOutput) {
     node.wake(now);
     node.flush(now);
@@ -64,8 +65,8 @@ pub fn flush_node(node: &mut Node, now: Now, output: &mut DriverOutput) {
     }
 }
 
-/// Whether the failpoint in front of a leader's messages is reached. A single member sends none and reaches it as it
-/// writes.
+/// Whether this action triggers the failpoint `raftBeforeLeaderSend`. The only member of a cluster sends no messages,
+/// so it triggers the failpoint when it writes to its log.
 fn sends(action: &Action, node: &Node) -> bool {
     match action {
         Action::Send(_) => true,

@@ -1,4 +1,4 @@
-//! The log writer's steps. A turn appends all that is queued, and then syncs once.
+//! The log writer's steps. Each iteration appends all that is queued, and then syncs once.
 
 use crate::{LogBatch, LogError, LogWriter, Persisted};
 
@@ -32,19 +32,19 @@ impl LogLoop {
         Ok(())
     }
 
-    /// Makes the turn's batches durable, and returns the event for the driver.
+    /// Makes the batches of this iteration durable, and returns the event for the driver.
     pub fn end_turn(&mut self, writer: &mut LogWriter) -> Result<Option<Persisted>, LogError> {
         let persisted = writer.sync()?;
         self.has_ended = self.is_closing;
         Ok(persisted)
     }
 
-    /// Whether it wants a turn, even if no message is queued.
+    /// Whether the loop should run an iteration even if no message is queued.
     pub fn has_idle_work(&self, writer: &LogWriter) -> bool {
         !self.is_closing && !self.has_failed_to_prepare && writer.should_prepare_next()
     }
 
-    /// If so, only [`LogWriter::close`] is left.
+    /// Whether the loop has ended. If so, the caller only has to call [`LogWriter::close`].
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }

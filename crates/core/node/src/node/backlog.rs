@@ -13,7 +13,7 @@ use super::context::Context;
 use crate::action::Action;
 use crate::log_reader::LogRead;
 
-/// A peer that takes no entry in this time, plus that for the installation, loses its backlog.
+/// A peer loses its backlog if it accepts no entry within this time, plus the time allowed for installing the snapshot.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The installation reads the whole database. It may take this many times as long as the transfer.
 const INSTALL_FACTOR: u32 = 2;
@@ -138,7 +138,7 @@ impl Backlogs {
             if last == start {
                 return self.end(cx, peer, "the member has lost the snapshot");
             }
-            // continues after the last acknowledged entry
+            // The next read continues after the last acknowledged entry.
             *last = *start;
         }
         self.advance(cx, peer);
@@ -158,7 +158,7 @@ impl Backlogs {
         };
         let Some(Backlog { catch_up: Some(catch_up), .. }) = self.peers.get_mut(&peer) else { return };
         let lag = cx.applied.index.saturating_sub(matched);
-        // half of the entries in memory stay as a margin
+        // Half of the entries in memory stay as a margin.
         let is_near = cx.core.log_term(matched.saturating_sub(lag)).is_some() && !cx.core.needs_snapshot(peer);
         if is_near && cx.now >= catch_up.installed_at {
             tracing::info!("remote-peer-id" = format!("{peer:x}"), "the receiver of the snapshot has caught up");

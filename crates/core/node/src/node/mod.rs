@@ -123,7 +123,7 @@ pub struct NodeInit {
     /// What the state already contains, as the applier would report it. `index` is that of the snapshot before the
     /// log.
     pub applied: AppliedBatch,
-    /// Of the last recorded snapshot. `log` begins later if the start has left out entries to save memory.
+    /// The index of the last recorded snapshot. `log` begins later if the start has left out entries to save memory.
     pub snapshot_index: u64,
     pub seed: u64,
 }

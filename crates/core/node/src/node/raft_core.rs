@@ -448,7 +448,8 @@ impl RaftCore {
 
     fn compact_to(&mut self, index: u64) {
         if self.snapshot_index() < self.applied {
-            // tells raft where a peer starts that needs dropped entries; the content is created when it is sent
+            // The snapshot tells raft where a peer that needs dropped entries starts. Its content is created when it is
+            // sent.
             let conf_state = Some(self.conf_state.clone());
             let created = self.raft.storage_mut().create_snapshot(self.applied, conf_state, Bytes::new());
             debug_assert!(created.is_ok(), "applied entries must be in the log: {created:?}");

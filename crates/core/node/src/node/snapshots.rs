@@ -31,8 +31,8 @@ impl Snapshots {
     pub fn saved(&mut self, cx: &mut Context, record: SnapshotRecord) {
         self.last_index = self.last_index.max(record.index);
         cx.write_log(LogBatch { snapshot_record: Some(record), sync: true, ..LogBatch::default() });
-        // Backlogs keep segments on disk, and there is about one snapshot for each segment. If only the timer started a
-        // purge, a burst of writes could fill the disk first.
+        // Log segments stay on disk while a peer needs them to catch up (see `backlog`). About one snapshot is saved
+        // per segment, so each one starts a purge. If only the timer did, a burst of writes could fill the disk first.
         if let needed @ Some(_) = self.first_needed_index(cx) {
             cx.emit(Action::Purge { needed });
         }
@@ -58,7 +58,8 @@ impl Snapshots {
         self.received_dbs.installed(index);
     }
 
-    /// Takes raft's request to send a snapshot. The peer may get its backlog instead, or get the snapshot later.
+    /// Handles raft's request to send a snapshot. The peer may get entries from the log on disk (its backlog) instead,
+    /// or get the snapshot later.
     pub fn send(&mut self, cx: &mut Context, message: Message) {
         if !self.backlogs.send_instead_of_snapshot(cx, message.to)
             && let Some(message) = self.throttle.request(message, cx.now)

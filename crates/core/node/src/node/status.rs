@@ -14,7 +14,7 @@ pub struct Status {
     pub id: u64,
     pub role: Role,
     pub term: u64,
-    /// The last term whose election a leader has asked for.
+    /// The last term whose election was started by a leadership transfer.
     pub handover_term: u64,
     /// 0 = unknown.
     pub leader: u64,

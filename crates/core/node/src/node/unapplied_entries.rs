@@ -91,7 +91,7 @@ mod tests {
         unapplied.add(21, 30, 25);
         unapplied.committed(12);
         assert_eq!((unapplied.bytes, unapplied.committed_bytes), (175, 100));
-        // the second batch is only partly replaced
+        // The second batch is only partly replaced.
         unapplied.add(15, 16, 1);
         assert_eq!((unapplied.bytes, unapplied.committed_bytes), (151, 100));
         unapplied.committed(14);

@@ -85,7 +85,7 @@ impl UnappliedLeases {
             }
         }
         self.read_index = core.last_index();
-        // At least half of them are applied then.
+        // At this size, at least half of the recorded entries are applied and can be dropped.
         if (self.revocations.len() + self.grants.len()) as u64 > 2 * self.read_index.saturating_sub(applied_index) {
             self.revocations.retain(|_, index| *index > applied_index);
             self.grants.retain(|_, grant| grant.index > applied_index);

@@ -114,14 +114,14 @@ impl Draft<'_> {
             let unknown = |_| ConfChangeError::UnknownType(change.change_type);
             let change_type = ConfChangeType::try_from(change.change_type).map_err(unknown)?;
             if change.node_id == NONE {
-                // id 0 marks a change that the application has refused
+                // The ID 0 marks a change that the application has refused.
                 continue;
             }
             match change_type {
                 ConfChangeType::ConfChangeAddNode => self.make_voter(change.node_id),
                 ConfChangeType::ConfChangeAddLearnerNode => self.make_learner(change.node_id),
                 ConfChangeType::ConfChangeRemoveNode => self.remove(change.node_id),
-                // only relevant for the application
+                // An update is only relevant for the application.
                 ConfChangeType::ConfChangeUpdateNode => {}
             }
         }
@@ -144,7 +144,7 @@ impl Draft<'_> {
         }
         self.config.voters.incoming.remove(id);
         if self.config.voters.outgoing.contains(id) {
-            // it is still an outgoing voter, and a voter cannot be a learner
+            // It is still an outgoing voter, and a voter cannot be a learner.
             self.config.learners_next.insert(id);
             self.member(id);
         } else {
@@ -157,7 +157,7 @@ impl Draft<'_> {
         self.config.voters.incoming.remove(id);
         self.config.learners.remove(&id);
         self.config.learners_next.remove(&id);
-        // an outgoing voter remains a member until the joint configuration is left
+        // An outgoing voter remains a member until the joint configuration is left.
         if !self.config.voters.outgoing.contains(id) {
             self.progress.remove(&id);
         }
@@ -167,7 +167,7 @@ impl Draft<'_> {
         let changer = self.changer;
         self.progress.entry(id).or_insert_with(|| {
             let mut progress = Progress::new(changer.last_index.max(1), changer.inflights.clone(), false);
-            // a new member has had no chance to respond yet, so the next quorum check must not count it as inactive
+            // A new member has had no chance to respond yet, so the next quorum check must not count it as inactive.
             progress.recent_active = true;
             progress
         })

@@ -48,7 +48,7 @@ impl<S: Storage> Raft<S> {
             tracing::warn!("{:x} is unpromotable and can not campaign", self.id);
             return;
         }
-        // it could win by the rules of an outdated configuration
+        // Otherwise this member could win by the rules of an outdated configuration.
         if self.has_unapplied_conf_changes() {
             tracing::warn!(
                 "{:x} cannot campaign at term {} since there are still pending configuration changes to apply",
@@ -81,7 +81,7 @@ impl<S: Storage> Raft<S> {
         let last = self.log.last_id();
         for id in self.members.voters.ids() {
             if id == self.id {
-                // its own vote counts only after it is durable
+                // This member's own vote counts only after it is durable.
                 let mut vote = message(response, id);
                 vote.term = term;
                 self.send(vote);
@@ -180,7 +180,7 @@ impl<S: Storage> Raft<S> {
             own.become_replicate();
             own.recent_active = true;
         }
-        // entries of earlier terms can only be committed together with one of this term, so add one immediately
+        // Entries of earlier terms can only be committed together with one of this term, so add one immediately.
         let accepted = self.append_own(vec![Entry::default()]);
         assert!(accepted, "an empty entry is never over a limit");
         tracing::info!("{:x} became leader at term {}", self.id, self.term);

@@ -14,12 +14,12 @@ impl<S: Storage> Raft<S> {
                 tracing::info!("{:x} no leader at term {}; dropping proposal", self.id, self.term);
                 Err(Error::ProposalDropped)
             }
-            // another member was elected in this term
+            // Another member was elected in this term.
             MessageType::MsgApp | MessageType::MsgHeartbeat | MessageType::MsgSnap => {
                 self.become_follower(message.term, message.from);
                 self.step_follower(message)
             }
-            // a candidate ignores delayed responses to its pre-vote
+            // A candidate ignores delayed responses to its pre-vote.
             MessageType::MsgPreVoteResp if pre => {
                 self.count_vote(message.from, !message.reject);
                 Ok(())

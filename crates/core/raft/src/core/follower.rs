@@ -54,11 +54,11 @@ impl<S: Storage> Raft<S> {
                     self.term,
                     message.from
                 );
-                // the leader has verified that this log is complete, so no pre-vote is necessary
+                // The leader has verified that this log is complete, so no pre-vote is necessary.
                 self.start_campaign(Campaign::Transfer);
             }
             MessageType::MsgReadIndexResp => {
-                // `validate` has checked that there is exactly one entry, which contains the request's context
+                // `validate` has checked that there is exactly one entry, which contains the request's context.
                 let context = message.entries.into_iter().next().map(|entry| entry.data).unwrap_or_default();
                 self.read_states.push(ReadState { index: message.index, context });
             }
@@ -76,7 +76,7 @@ impl<S: Storage> Raft<S> {
     fn forward(&mut self, mut message: Message) {
         message.to = self.leader;
         self.add_own_term(&mut message);
-        // a stale forwarded message can return to the member that sent it
+        // A stale forwarded message can return to the member that sent it.
         if message.to != self.id {
             self.send(message);
         }

@@ -83,7 +83,7 @@ impl<S: Storage> Raft<S> {
         } else if is_peer && can_bump_commit {
             self.send_append(response.from);
         }
-        // the window may now have space for several messages
+        // The window may now have space for several messages.
         while is_peer && self.maybe_send_append(response.from, false) {}
         if response.from == self.role.transferee() && matched == self.log.last_index() {
             tracing::info!("{:x} sent MsgTimeoutNow to {:x} after received MsgAppResp", self.id, response.from);
@@ -133,11 +133,11 @@ impl<S: Storage> Raft<S> {
             return;
         }
         if status == SnapshotStatus::Failure {
-            // probe from the last known match
+            // Probing resumes from the last known match.
             progress.state = ProgressState::Snapshot { pending: 0 };
         }
         progress.become_probe();
-        // after a success the member will respond itself, and a failure is not urgent
+        // After a success the member will respond itself, and a failure is not urgent.
         progress.append_paused = true;
         tracing::debug!("{:x} snapshot to {id:x}: {status:?}, resumed sending [{progress}]", self.id);
     }
@@ -154,13 +154,13 @@ impl<S: Storage> Raft<S> {
             tracing::info!("{:x} [term {}] transfer leadership to {to:x} is in progress", self.id, self.term);
             return;
         }
-        // a newer request replaces an older one, including the request to stay leader
+        // A newer request replaces an older one, including the request to stay leader.
         leader.transferee = if to == self.id { NONE } else { to };
         if to == self.id {
             return;
         }
         tracing::info!("{:x} [term {}] starts to transfer leadership to {to:x}", self.id, self.term);
-        // the transfer must finish within one election timeout
+        // The transfer must finish within one election timeout.
         self.election_elapsed = 0;
         if progress.matched == last {
             tracing::info!(

@@ -45,7 +45,7 @@ impl<S: Storage> Raft<S> {
             return;
         }
         if self.maybe_commit() {
-            // with fewer voters, more entries may have a quorum
+            // With fewer voters, more entries may have a quorum.
             self.broadcast_append();
         } else {
             // probe new members immediately
@@ -54,7 +54,7 @@ impl<S: Storage> Raft<S> {
                 self.maybe_send_append(peer, false);
             }
         }
-        // a member that can no longer lead cannot take over leadership
+        // A member that can no longer lead cannot take over leadership.
         let transferee = self.role.transferee();
         if transferee != NONE && !self.members.voters.contains(transferee) {
             self.abort_leader_transfer();

@@ -283,7 +283,7 @@ impl<S: Storage> Raft<S> {
             if self.config.check_quorum {
                 self.check_quorum();
             }
-            // the transfer did not finish within an election timeout
+            // The transfer did not finish within an election timeout.
             self.abort_leader_transfer();
         }
         if self.role.is_leader() && self.heartbeat_elapsed >= self.config.heartbeat_ticks {

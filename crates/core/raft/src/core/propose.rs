@@ -13,7 +13,7 @@ impl<S: Storage> Raft<S> {
     /// Appends proposals to the leader's log, either all or none, and replicates them.
     pub(super) fn propose(&mut self, mut entries: Vec<Entry>) -> Result<(), Error> {
         if !self.progress.contains_key(&self.id) {
-            // this leader was removed, and only continues until another one is elected
+            // This leader was removed, and only continues until another one is elected.
             return Err(Error::ProposalDropped);
         }
         let transferee = self.role.transferee();
@@ -92,7 +92,7 @@ impl<S: Storage> Raft<S> {
             entry.term = self.term;
         }
         self.log.append(entries);
-        // the leader's own acknowledgement is handled like others, after the entries are durable
+        // The leader's own acknowledgement is handled like others, after the entries are durable.
         let mut own = message(MessageType::MsgAppResp, self.id);
         own.index = last;
         self.send(own);

@@ -14,7 +14,8 @@ impl<S: Storage> Raft<S> {
         if self.has_committed_in_term() {
             self.confirm_read(request);
         } else if let Some(leader) = self.role.leader_mut() {
-            // only then are all entries committed by earlier leaders known, even in a single-member cluster
+            // Only after its first commit does a leader know all entries that earlier leaders have committed, even in a
+            // single-member cluster.
             leader.postponed_reads.push(request);
         }
     }
@@ -55,7 +56,7 @@ impl<S: Storage> Raft<S> {
 
     fn respond_to_read(&mut self, mut request: Message, index: u64) {
         if request.from == NONE || request.from == self.id {
-            // `validate` has checked that there is exactly one entry
+            // `validate` has checked that there is exactly one entry.
             let context = request.entries.pop().map(|entry| entry.data).unwrap_or_default();
             self.read_states.push(ReadState { index, context });
             return;

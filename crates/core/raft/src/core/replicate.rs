@@ -52,7 +52,7 @@ impl<S: Storage> Raft<S> {
             Ok(wanted) => wanted,
             Err(StorageError::Compacted) => return self.maybe_send_snapshot(to),
             Err(error) => {
-                // the storage cannot read entries that it has acknowledged
+                // The storage cannot read entries that it has acknowledged.
                 tracing::error!("{:x} can't read its log after {prev}: {error}", self.id);
                 return self.maybe_send_snapshot(to);
             }
@@ -131,7 +131,7 @@ impl<S: Storage> Raft<S> {
         let peers: Vec<u64> = self.peers().collect();
         for peer in peers {
             let Some(progress) = self.progress.get_mut(&peer) else { continue };
-            // entries after `matched` may differ in the member's log
+            // Entries after `matched` may differ in the member's log.
             let commit = progress.matched.min(committed);
             progress.sent_commit(commit);
             let mut heartbeat = message(MessageType::MsgHeartbeat, peer);

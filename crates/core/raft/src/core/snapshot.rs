@@ -43,7 +43,7 @@ impl<S: Storage> Raft<S> {
             return Ok(false);
         }
         if self.log.matches(id) {
-            // the log already contains everything, so keep the entries after the snapshot
+            // The log already contains everything, so keep the entries after the snapshot.
             self.log.commit_to(id.index)?;
             return Ok(false);
         }

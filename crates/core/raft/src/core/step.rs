@@ -27,7 +27,7 @@ impl<S: Storage> Raft<S> {
             MessageType::MsgProp if message.term == self.term && (self.role.is_leader() || message.from == self.id) => {
             }
             MessageType::MsgProp if message.term != 0 => return Err(Error::ProposalDropped),
-            // independent of the sender's term
+            // A read-index request is independent of the sender's term.
             MessageType::MsgReadIndex => message.term = 0,
             _ => {}
         }
@@ -88,7 +88,7 @@ impl<S: Storage> Raft<S> {
                     return false;
                 }
                 if msg_type == MessageType::MsgPreVote {
-                    // a pre-vote is only a question and does not change the term
+                    // A pre-vote is only a question and does not change the term.
                     return true;
                 }
                 // Only a granted vote restarts the wait for a leader. Otherwise a member with a stale log and a
@@ -103,7 +103,7 @@ impl<S: Storage> Raft<S> {
             // A granted pre-vote contains the term that this member has asked about. A refusal contains the
             // sender's own term.
             MessageType::MsgPreVoteResp if !message.reject => {}
-            // only sent by a leader
+            // Only a leader sends these messages.
             MessageType::MsgApp | MessageType::MsgHeartbeat | MessageType::MsgSnap => {
                 self.follow_message_term(message, message.from);
             }
@@ -185,7 +185,7 @@ impl<S: Storage> Raft<S> {
         response.term = if granted { request.term } else { self.term };
         self.send(response);
         if granted && !pre {
-            // only a real vote delays this member's own campaign
+            // Only a real vote delays this member's own campaign.
             self.election_elapsed = 0;
             self.vote = request.from;
         }

@@ -26,7 +26,7 @@ impl<S: Storage> Raft<S> {
                 );
             }
         }
-        // snapshots only replace older ones, so there is no such problem
+        // Snapshots only replace older ones, so there is no such problem.
         if let Some(snapshot) = &response.snapshot {
             let index = snapshot_id(snapshot).index;
             self.log.stable_snapshot_to(index);
@@ -61,7 +61,7 @@ impl<S: Storage> Raft<S> {
 
     fn reduce_uncommitted(&mut self, bytes: u64) {
         if let Some(leader) = self.role.leader_mut() {
-            // entries of earlier terms were never counted
+            // Entries of earlier terms were never counted.
             leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(bytes);
         }
     }

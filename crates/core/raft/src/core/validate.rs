@@ -28,7 +28,7 @@ impl<S: Storage> Raft<S> {
         match msg_type {
             MessageType::MsgProp if message.entries.is_empty() => refuse("a MsgProp without entries"),
             MessageType::MsgReadIndex if message.entries.len() != 1 => refuse("a read index without its context"),
-            // forwarded or local requests, with any sender or none
+            // These are forwarded or local requests, so they may have any sender or none.
             MessageType::MsgProp
             | MessageType::MsgReadIndex
             | MessageType::MsgTransferLeader
@@ -36,7 +36,7 @@ impl<S: Storage> Raft<S> {
             _ if message.from == NONE => refuse("it has no sender"),
             MessageType::MsgPreVoteResp if message.reject => Ok(()),
             _ if message.term == 0 => refuse("it has no term"),
-            // the only messages that a member sends to itself
+            // These are the only messages that a member sends to itself.
             MessageType::MsgAppResp | MessageType::MsgVoteResp | MessageType::MsgPreVoteResp => Ok(()),
             _ if message.from == self.id => refuse("it pretends to be from this member"),
             MessageType::MsgApp => check_entries(message),

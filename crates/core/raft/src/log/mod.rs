@@ -210,8 +210,8 @@ impl<S: Storage> RaftLog<S> {
     /// Commits an entry that a quorum has acknowledged, if it is of the leader's own term. Entries of earlier terms
     /// are only committed together with one of these. Returns whether the commit index has advanced.
     pub(crate) fn maybe_commit(&mut self, id: EntryId) -> bool {
-        // if the term is unknown (compacted while there were no acknowledgements), the index is not greater than
-        // `committed`
+        // If the term is unknown (compacted while there were no acknowledgements), the index is not greater than
+        // `committed`.
         if id.term == 0 || id.index <= self.committed || !self.matches(id) {
             return false;
         }
@@ -279,7 +279,7 @@ impl<S: Storage> RaftLog<S> {
 
     fn next_committed_range(&self, appliable: Appliable) -> Range<u64> {
         if self.applying_paused || self.has_unstable_snapshot() {
-            // entries after a snapshot must wait until it is applied
+            // Entries after a snapshot must wait until it is applied.
             return 0..0;
         }
         self.applying + 1..self.appliable_to(appliable) + 1
@@ -307,7 +307,7 @@ impl<S: Storage> RaftLog<S> {
         assert!(last.index <= self.committed, "applying {} [committed {}]", last.index, self.committed);
         self.applying = last.index;
         self.applying_bytes = self.applying_bytes.saturating_add(encoded_sizes(entries));
-        // an entry held back for its size waits until another one is applied, even if it would fit
+        // An entry held back for its size waits until another one is applied, even if it would fit.
         self.applying_paused =
             self.applying_bytes >= self.applying_bytes_max || last.index < self.appliable_to(appliable);
     }

@@ -62,7 +62,7 @@ impl MajorityConfig {
             *slot = acked(voter).unwrap_or(0);
         }
         indexes.sort_unstable();
-        // all voters from this position on have acknowledged at least this index
+        // All voters from this position on have acknowledged at least this index.
         indexes[count - (count / 2 + 1)]
     }
 
@@ -132,7 +132,7 @@ mod tests {
     fn counts_sets_of_any_size() {
         for count in 1..20_u64 {
             let config: MajorityConfig = (1..=count).collect();
-            // voter n has acknowledged n, so the upper majority has at least this index
+            // Voter n has acknowledged n, so the upper majority has at least this index.
             assert_eq!(config.committed_index(Some), count - count / 2, "{count}");
             let half: BTreeMap<_, _> = (1..=count / 2).map(|id| (id, true)).collect();
             assert_eq!(config.vote_result(&half), VoteResult::Pending, "{count}");

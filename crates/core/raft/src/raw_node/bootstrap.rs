@@ -34,7 +34,7 @@ impl<S: Storage> RawNode<S> {
             })
             .collect();
         self.raft.bootstrap(&changes)?;
-        // nothing is durable yet, so the first `Ready` must contain everything
+        // Nothing is durable yet, so the first `Ready` must contain everything.
         self.hard_state = HardState::default();
         Ok(())
     }

@@ -141,8 +141,8 @@ impl<S: Storage> RawNode<S> {
     pub fn step_peer(&mut self, message: Message) -> Result<(), Error> {
         let own = message.from == self.raft.id;
         match message.msg_type() {
-            // the first contains the target of the transfer as its sender; the others may be returned by a peer
-            // that is not leader
+            // The first contains the target of the transfer as its sender; the others may be returned by a peer that is
+            // not leader.
             MessageType::MsgTransferLeader | MessageType::MsgProp | MessageType::MsgReadIndex => {}
             MessageType::MsgForgetLeader => return Err(Error::StepLocalMessage),
             _ if own || is_local_thread(message.from) => return Err(Error::StepLocalMessage),
@@ -225,7 +225,7 @@ impl<S: Storage> RawNode<S> {
         assert!(!self.raft.config.async_storage_writes, "storage threads answer for themselves");
         for message in std::mem::take(&mut self.on_advance) {
             if let Err(error) = self.raft.step(message) {
-                // its own response, after this node was removed; can be ignored
+                // This is the node's own response after it was removed, so it can be ignored.
                 tracing::debug!("{:x} ignored its own message: {error}", self.raft.id);
             }
         }
@@ -341,7 +341,7 @@ impl<S: Storage> RawNode<S> {
         self.raft.log.term(index).ok()
     }
 
-    /// The entries from `index` on, whether or not they are durable. Errs if they are compacted.
+    /// The entries from `index` on, whether or not they are durable. Fails if they are compacted.
     pub fn entries_from(&self, index: u64) -> Result<Vec<Entry>, crate::StorageError> {
         self.raft.log.entries_from(index, u64::MAX)
     }

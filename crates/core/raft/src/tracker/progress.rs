@@ -102,7 +102,7 @@ impl Progress {
                     self.next += count as u64;
                     self.inflights.add(self.next - 1, bytes);
                 }
-                // a full window allows one empty append after each message from the member
+                // A full window allows one empty append after each message from the member.
                 self.append_paused = self.inflights.is_full();
             }
             ProgressState::Probe => {
@@ -145,7 +145,7 @@ impl Progress {
             }
             self.next = self.matched + 1;
         } else {
-            // there is only one probe at a time, so only the response to the last one counts
+            // There is only one probe at a time, so only the response to the last one counts.
             if self.next - 1 != rejected {
                 return false;
             }

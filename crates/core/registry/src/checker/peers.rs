@@ -4,7 +4,7 @@ use crate::{Change, InstanceId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// In one request or response.
+/// The most items in one request or response.
 pub(super) const ITEMS_MAX: usize = 500;
 
 /// The request that each member sends to every other member at short intervals. It names instances, never addresses: a

@@ -1,4 +1,4 @@
-//! Alarm requests at apply.
+//! Applies alarm requests.
 
 use std::sync::Arc;
 

@@ -61,7 +61,7 @@ impl ApplyContext<'_, '_> {
         // voters' quotas limit the learner's database too. A new learner also applies the entries before its addition,
         // when it is not a member yet.
         if result.is_ok() && !fits && self.tables.members.is_voter(self.config.member_id) {
-            // the write takes effect; only the response reports the exceeded quota
+            // The write takes effect; only the response reports the exceeded quota.
             self.effects.push(Effect::RaiseNoSpace);
             return Ok(Err(ClientError::NoSpace.into()));
         }
@@ -159,7 +159,7 @@ impl ApplyContext<'_, '_> {
                 self.set_downgrade(r.enabled, &r.ver);
                 Ok(Some(ApplyResponse::Done))
             }
-            // handled by the callers of `request`
+            // The callers of `request` handle these commands.
             Command::Empty
             | Command::DowngradeVersionTest(_)
             | Command::Unknown
@@ -186,7 +186,7 @@ impl ApplyContext<'_, '_> {
             persist::write_auth(self.txn, &AuthWrite::Revision(self.tables.auth.revision()));
         }
         if self.tables.versions.storage.is_none() && self.term != 0 && self.config.release >= Version::V3_5 {
-            // the entry also writes its term, by which a 3.5 storage is recognised
+            // The entry also writes its term, by which a 3.5 storage is recognised.
             self.tables.versions.storage = Some(Version::V3_5);
         }
         if std::mem::take(&mut self.tables.buckets_stale) {

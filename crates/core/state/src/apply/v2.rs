@@ -61,7 +61,7 @@ pub(crate) fn snapshot_json(tables: &Tables, applied_index: u64) -> Vec<u8> {
 /// Replays a v2 request at or below the consistent index. It changes the tree, and the membership if the tree is its
 /// source.
 pub(crate) fn replay(tables: &mut Tables, config: &ApplyConfig, request: &V2Request) -> Result<()> {
-    // a refusal was already returned when the entry was new
+    // A refusal was already returned when the entry was new.
     match tables.tree.apply(request) {
         Ok(V2Response::MemberAttributes { id, attributes }) => {
             members::replay_recorded_attributes(tables, id, attributes)

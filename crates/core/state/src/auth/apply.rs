@@ -1,4 +1,4 @@
-//! Auth requests at apply: executes them and writes the changes.
+//! Applies auth requests: executes them and writes the changes.
 
 use proto::errors::ClientError;
 

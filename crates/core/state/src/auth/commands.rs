@@ -1,4 +1,4 @@
-//! The auth requests at apply: their checks, changes and responses.
+//! Applies auth requests: checks them, changes the auth store and builds the responses.
 
 use std::sync::Arc;
 
@@ -121,7 +121,7 @@ type CheckResult = Result<(), ClientError>;
 
 impl AuthStore {
     fn increment_revision(&mut self, cx: &mut AuthContext<'_>) {
-        // wrapping, as in etcd: a damaged file can hold the last number
+        // The addition wraps, as in etcd, because a damaged file can contain the largest number.
         self.revision = self.revision.wrapping_add(1);
         cx.writes.push(AuthWrite::Revision(self.revision));
     }
@@ -182,7 +182,7 @@ impl AuthStore {
             Some(options) if options.no_password => Bytes::new(),
             _ => select_password(&r.password, &r.hashed_password, cx)?,
         };
-        // 3.4 and later always store the options; absent options mean the same
+        // Releases from 3.4 on always store the options. Absent options mean the same as the default ones.
         let options = r.options.or(Some(authpb::UserAddOptions::default()));
         tracing::info!("user-name" = r.name, "added a user");
         self.put_user(authpb::User { name: r.name.into(), password, roles: Vec::new(), options }, cx);
@@ -212,7 +212,7 @@ impl AuthStore {
 
     fn user_change_password(&mut self, r: pb::AuthUserChangePasswordRequest, cx: &mut AuthContext<'_>) -> CheckResult {
         let mut user = self.stored_user(&r.name)?;
-        // a user created without a password keeps none
+        // A user created without a password keeps none.
         user.password = match user.options {
             Some(options) if options.no_password => Bytes::new(),
             _ => select_password(&r.password, &r.hashed_password, cx)?,
@@ -313,7 +313,8 @@ impl AuthStore {
         Ok(())
     }
 
-    /// The root role has all permissions, whatever was granted to it. Releases before 3.6 list the grants all the same.
+    /// The root role has all permissions, whatever was granted to it. Releases before 3.6 list the granted permissions
+    /// instead.
     fn role_permissions(&self, name: &str, release: Version) -> Result<Vec<authpb::Permission>, ClientError> {
         let role = self.role(name).ok_or(ClientError::RoleNotFound)?;
         if name == ROOT && release >= Version::V3_6 {
@@ -333,7 +334,7 @@ impl AuthStore {
             return Err(ClientError::InvalidAuthMgmt);
         }
         let mut role = self.role(&r.name).ok_or(ClientError::RoleNotFound)?.clone();
-        // etcd's message, although a role gets the permission
+        // The message is etcd's. It says "user", although a role gets the permission.
         tracing::info!(
             "user-name" = r.name,
             "permission-name" = perm.perm_type().as_str_name(),

@@ -77,7 +77,7 @@ pub struct AuthStore {
     roles: OrdMap<Name, Arc<authpb::Role>>,
     /// A role and a user that has it. Like `sum`, it is kept current by `set_user` and `set_role`.
     grants: OrdSet<(Name, Name)>,
-    /// Over the hashes of all users and roles.
+    /// The sum of the hashes of all users and roles.
     sum: u32,
 }
 

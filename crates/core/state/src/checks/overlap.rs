@@ -23,7 +23,7 @@ impl Deletes {
             return;
         }
         let (mut start, mut end) = (start, end);
-        // merges the intervals that touch the new one, last first; they start at or before its end
+        // Merge the intervals that touch the new one, last first. They start at or before its end.
         while let Some((s, e)) = self.0.range(..=end.clone()).next_back().map(|(s, e)| (s.clone(), e.clone())) {
             if e < start {
                 break;

@@ -62,7 +62,7 @@ fn matches(compare: &pb::Compare, kv: &KeyValue) -> bool {
         Ok(CompareResult::NotEqual) => ordering != Ordering::Equal,
         Ok(CompareResult::Greater) => ordering == Ordering::Greater,
         Ok(CompareResult::Less) => ordering == Ordering::Less,
-        // an unknown operator is always true, as in etcd
+        // An unknown operator is always true, as in etcd.
         Err(_) => true,
     }
 }

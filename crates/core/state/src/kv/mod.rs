@@ -68,7 +68,7 @@ fn list_txn(
         Some(Request::RequestRange(r)) => Some(r),
         _ => None,
     });
-    // all ranges are checked before the first is read
+    // All ranges are checked before the first is read.
     for r in ranges.clone() {
         if let Err(refusal) = check_revision(r, image.revision(), image.compact_revision()) {
             return Ok(Err(refusal));

@@ -1,4 +1,4 @@
-//! Puts, deletes and transactions at apply.
+//! Applies puts, deletes and transactions.
 //!
 //! All checks that can refuse a request run before its first write, because writes of an entry are never undone.
 
@@ -64,7 +64,7 @@ impl ApplyContext<'_, '_> {
 
     fn put_checked(&mut self, r: &pb::PutRequest) -> Result<pb::PutResponse> {
         let (mut value, mut lease) = (r.value.clone(), r.lease);
-        // The key is missing if an earlier operation of the transaction has deleted it. etcd stops then.
+        // The key is missing if an earlier operation of the transaction has deleted it. etcd crashes in that case.
         if (r.ignore_value || r.ignore_lease)
             && let Some(kv) = self.txn.get_kv(&r.key)?
         {
@@ -78,7 +78,7 @@ impl ApplyContext<'_, '_> {
         let prev_kv = if r.prev_kv { self.previous_kvs(&r.key, &Bytes::new())?.pop() } else { None };
         self.txn.put(&r.key, &value, lease);
         let attached = self.tables.leases.attach(&r.key, lease);
-        // with `ignore_lease` the id comes from the stored record, whose lease may be missing
+        // With `ignore_lease` the id comes from the stored record, whose lease may be missing.
         assert!(attached || r.ignore_lease, "entry {} put a key with the unknown lease {lease}", self.index);
         Ok(pb::PutResponse { header: header(self.txn.revision()), prev_kv })
     }
@@ -123,7 +123,7 @@ impl ApplyContext<'_, '_> {
         for op in branch(r, &plan) {
             match &op.request {
                 Some(Request::RequestTxn(nested)) => plan.nested.push(self.plan_branches(nested)?),
-                // Damage must show before the first write, which changes tables that can't be rolled back.
+                // Damage must be detected before the first write, which changes tables that can't be rolled back.
                 Some(Request::RequestPut(put)) => read_kept_key(self.txn.image(), put)?,
                 _ => {}
             }
@@ -152,7 +152,7 @@ impl ApplyContext<'_, '_> {
 
     fn execute_plan(&mut self, r: &pb::TxnRequest, plan: &BranchPlan) -> Result<ClientResult<pb::TxnResponse>> {
         let mut nested = plan.nested.iter();
-        // a nested response has an empty header
+        // A nested response has an empty header.
         let mut txn = pb::TxnResponse { header: header(0), succeeded: plan.succeeded, responses: Vec::new() };
         for op in branch(r, plan) {
             let response = match &op.request {
@@ -168,7 +168,7 @@ impl ApplyContext<'_, '_> {
                     let plan = nested.next().expect("a plan has one entry for each nested transaction");
                     Some(Response::ResponseTxn(check!(self.execute_plan(r, plan)?)))
                 }
-                // the gRPC service refuses empty operations
+                // The gRPC service refuses empty operations.
                 None => None,
             };
             if !matches!(response, Some(Response::ResponseTxn(_)) | None) {

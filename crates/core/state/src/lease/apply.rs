@@ -1,4 +1,4 @@
-//! Grants, revocations and checkpoints at apply.
+//! Applies lease grants, revocations and checkpoints.
 
 use proto::errors::ClientError;
 use proto::etcdserverpb as pb;

@@ -104,7 +104,7 @@ impl LeaseTable {
         let lease = self.leases.by_id.remove(&id)?;
         self.digest = self.digest.wrapping_sub(lease.digest());
         for key in &lease.keys {
-            // the caller deletes these keys
+            // The caller deletes these keys.
             let owner = self.lease_by_key.remove(key);
             assert!(owner == Some(id), "lease {id} lists a key that is attached to {owner:?}");
         }
@@ -134,7 +134,7 @@ impl LeaseTable {
         let Some(lease) = self.leases.by_id.get_mut(&id) else {
             return false;
         };
-        // copied, because the request's key would keep the whole entry in memory as long as the lease
+        // The key is copied, because the request's key would keep the whole entry in memory as long as the lease.
         let key = Bytes::copy_from_slice(key);
         let is_new = lease.keys.insert(key.clone()).is_none();
         assert!(is_new, "lease {id} lists a key that is not attached to it");

@@ -1,4 +1,4 @@
-//! Conf changes, and names and URLs of members at apply.
+//! Applies conf changes, and the names and URLs that members publish.
 
 use std::sync::Arc;
 

@@ -201,7 +201,7 @@ mod tests {
         let update = check(&m, change(ConfChangeUpdateNode, member(1, "y", false), false)).unwrap();
         m.apply(&update);
         assert_eq!(m.get(1).unwrap().peer_urls, ["y"]);
-        // only 3.4 lets an update change the role; raft's configuration never changes
+        // Only 3.4 lets an update change the role; raft's configuration never changes.
         let turned = change(ConfChangeUpdateNode, member(1, "y", true), false);
         let mut conf = m.conf_state();
         m.apply(&check(&m, turned.clone()).unwrap());

@@ -145,7 +145,7 @@ impl Event {
             node.open(w, prefix, now, open);
         } else {
             close_to(w, open, 0);
-            // It is never listed.
+            // The previous node never has a listing of children.
             if let Some(prev) = &self.prev_node {
                 w.raw(",\"prevNode\":");
                 prev.open(w, prefix, now, open);

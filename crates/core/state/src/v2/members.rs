@@ -120,10 +120,10 @@ impl Tree {
     /// Replaces the membership in `/0`. Does not change other nodes.
     pub fn set_membership(&mut self, membership: &Membership, version: Option<Version>) {
         for path in [members_path(), removed_path(), version_path()] {
-            // fails only if the path does not exist
+            // This fails only if the path does not exist.
             self.delete(&path, DeleteScope { dir: true, recursive: true }).ok();
         }
-        // cannot fail, because the paths were deleted above
+        // This cannot fail, because the paths were deleted above.
         for member in membership.iter() {
             self.add_member(member.id, &member.raft_attributes()).expect("the members directory was deleted");
             self.set_member_attributes(member.id, &member.attributes());

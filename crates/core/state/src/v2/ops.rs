@@ -100,7 +100,7 @@ impl Tree {
     pub fn update(&mut self, path: &str, value: &str, ttl: Ttl) -> EventResult {
         let key = Key::of(path);
         if is_read_only(&key) {
-            // etcd counts this error as a success
+            // etcd counts this error as a success.
             count(&mut self.view.stats.update_success);
             return Err(self.read_only());
         }
@@ -111,7 +111,7 @@ impl Tree {
                 return Err(e);
             }
         };
-        // so are the errors below
+        // etcd also counts the errors below as successes.
         count(&mut self.view.stats.update_success);
         let value = if ttl.refresh { node.value() } else { value };
         if node.is_directory() && !value.is_empty() {
@@ -144,7 +144,7 @@ impl Tree {
     pub fn compare_and_swap(&mut self, path: &str, expected: Expected<'_>, value: &str, ttl: Ttl) -> EventResult {
         let key = Key::of(path);
         if is_read_only(&key) {
-            // etcd counts this error as a success
+            // etcd counts this error as a success.
             count(&mut self.view.stats.compare_and_swap_success);
             return Err(self.read_only());
         }
@@ -171,7 +171,7 @@ impl Tree {
     pub fn delete(&mut self, path: &str, scope: DeleteScope) -> EventResult {
         let key = Key::of(path);
         if is_read_only(&key) {
-            // etcd counts this error as a success
+            // etcd counts this error as a success.
             count(&mut self.view.stats.delete_success);
             return Err(self.read_only());
         }
@@ -204,7 +204,7 @@ impl Tree {
                 return Err(e);
             }
         };
-        // etcd counts the errors below as successes
+        // etcd counts the errors below as successes.
         count(&mut self.view.stats.compare_and_delete_success);
         self.check_file(&key, &node)?;
         self.check_expected(&node, expected)?;
@@ -235,7 +235,7 @@ impl Tree {
             match self.view.nodes.get(parent) {
                 None => missing.push(Key::of(&path_of(parent))),
                 Some(node) if !node.is_directory() => {
-                    // etcd counts this error here and again for the operation itself
+                    // etcd counts this error here and again for the operation itself.
                     count(&mut self.view.stats.sets_fail);
                     return Err(self.view.error(ErrorCode::NotDirectory, path_of(parent)));
                 }

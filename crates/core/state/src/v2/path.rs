@@ -126,7 +126,7 @@ pub(super) fn path_of(key: &str) -> String {
     if key.is_empty() { "/".to_owned() } else { decode(key) }
 }
 
-// escapes the bytes 0 and 1 in a name in a way that keeps the order
+// Escapes the bytes 0 and 1 in a name in a way that keeps the order.
 fn push_name(out: &mut String, name: &str) {
     out.push(SEPARATOR);
     for c in name.chars() {

@@ -92,7 +92,7 @@ impl Watchers {
         if let Some(event) = watcher.queue.pop_front() {
             return WatchPoll::Event(event);
         }
-        // as in etcd, a stream that got its event from the history stays open but receives nothing more
+        // As in etcd, a stream that got its event from the history stays open but receives nothing more.
         if watcher.registered || (watcher.stream && watcher.since == 0) {
             return WatchPoll::Pending;
         }

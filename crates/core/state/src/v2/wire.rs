@@ -153,7 +153,7 @@ mod tests {
         };
         let data = Bytes::from(request.encode_to_vec());
         assert_eq!(decode_request(&data), Ok(request.clone()));
-        // 0xe2 0x82 is an incomplete character
+        // 0xe2 0x82 is an incomplete character.
         let broken: Vec<u8> = data.iter().map(|b| if *b == b'?' { 0xff } else { *b }).collect();
         let at = broken.iter().rposition(|b| *b == 0xff).unwrap();
         let mut broken = broken;

@@ -1,4 +1,4 @@
-//! Cluster version and downgrade job at apply.
+//! Applies changes of the cluster version and of the downgrade job.
 
 use super::{Downgrade, Version};
 use crate::applied::Effect;

@@ -20,7 +20,7 @@ impl Version {
 /// the patch number.
 pub fn parse_target(text: &str) -> Result<Version, ClientError> {
     let core = text.split(['-', '+']).next().unwrap_or_default();
-    // a suffix requires a complete version number
+    // A suffix requires a complete version number.
     let is_complete = core.len() == text.len() || core.split('.').count() == 3;
     let parsed = text.parse::<Version>().ok().filter(|_| is_complete);
     parsed.map(Version::minor_line).ok_or(ClientError::WrongDowngradeVersionFormat)

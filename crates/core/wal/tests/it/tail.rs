@@ -109,7 +109,7 @@ fn a_tail_returns_only_entries_that_are_certainly_committed() {
         ("1/1 1/2 1/3 2/2 s2/2", 3, ""),
         ("1/8 9/9", 8, "1/8 9/9"),
         ("1/8 8/9", 8, ""),
-        // The member's own snapshots void nothing.
+        // The member's own snapshots invalidate nothing.
         ("1/1 1/2 1/3 p1/2 s1/3", 1, "1/1 1/2 1/3"),
         ("1/1 1/2 1/3 p1/2 s1/3", 3, "1/3"),
         ("1/1 1/2 1/3 s1/1 p2/2 s2/2", 1, "1/1"),

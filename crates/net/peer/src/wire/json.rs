@@ -73,7 +73,7 @@ pub(crate) fn versions(versions: &Versions) -> Bytes {
         etcdcluster: text(versions.cluster, "not_decided"),
         storage: has_storage.then(|| text(versions.storage, "unknown")),
     };
-    // Without a line break, like in etcd.
+    // As in etcd, this response does not end with a line break.
     to_json(&json)
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn read_revision(text: &[u8]) -> Result<i64, String> {
     serde_json::from_slice::<RevisionJson>(text).map(|json| json.revision).map_err(|error| error.to_string())
 }
 
-/// Adds a line break.
+/// Like [`to_json`], but ends with a line break.
 fn to_json_line<T: Serialize>(value: &T) -> Bytes {
     let mut text = Vec::from(to_json(value));
     text.push(b'\n');

@@ -63,7 +63,7 @@ impl Caller {
 }
 
 impl Call {
-    /// Reads the only request of a call, and charges it. Errs if it is larger than `bytes_max`.
+    /// Reads the only request of a call, and charges it. Fails if it is larger than `bytes_max`.
     pub async fn read(
         method: Method,
         headers: HeaderMap,
@@ -125,7 +125,7 @@ pub fn malformed_response(error: prost::DecodeError) -> Status {
     Status::internal(format!("grpc: failed to unmarshal the received message: {error}"))
 }
 
-/// Runs `work`. Errs if the deadline passes first.
+/// Runs `work`. Fails if the deadline passes first.
 pub async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Output = T>) -> Result<T, Status> {
     match deadline {
         None => Ok(work.await),

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 
 use super::call::exhausted;
 
-/// Returns the call with decompressed messages, and whether they were compressed. Errs if the encoding is not
+/// Returns the call with decompressed messages, and whether they were compressed. Fails if the encoding is not
 /// supported.
 pub fn decompress_request(
     mut request: Request<Body>,

@@ -89,7 +89,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Errs if an endpoint is invalid.
+    /// Fails if an endpoint is invalid.
     pub fn new(config: Config) -> Result<Arc<Members>, Error> {
         let members = Arc::new(Members { config, list: watch::Sender::default(), turn: AtomicUsize::new(0) });
         members.replace(members.config.endpoints.iter().map(|endpoint| (endpoint.as_str(), None)))?;
@@ -144,7 +144,7 @@ impl Members {
         }
     }
 
-    /// Looks up the host names, and uses these endpoints for new calls. Errs if one is invalid.
+    /// Looks up the host names, and uses these endpoints for new calls. Fails if one is invalid.
     pub async fn set_endpoints(self: &Arc<Self>, endpoints: &[String]) -> Result<(), Error> {
         let found = join_all(endpoints.iter().map(|endpoint| self.addresses_of(endpoint))).await;
         let pairs = endpoints.iter().zip(found);

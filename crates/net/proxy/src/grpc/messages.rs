@@ -106,7 +106,7 @@ pub fn requests<Q: Message + Default>(
     })
 }
 
-/// Errs if headers or trailers contain the status of a failure.
+/// Fails if headers or trailers contain the status of a failure.
 pub fn check_status(headers: &HeaderMap) -> Result<(), Status> {
     match Status::from_header_map(headers) {
         Some(status) if status.code() != Code::Ok => Err(status),

@@ -91,7 +91,7 @@ pub struct Options {
     pub profiles: Option<ProfileHandler>,
 }
 
-/// Serves on these listeners until `stop` is set. Errs if an endpoint is invalid.
+/// Serves on these listeners until `stop` is set. Fails if an endpoint is invalid.
 ///
 /// Boxed, so that the proxy is not compiled again in the crate that awaits it.
 pub fn serve(

@@ -66,7 +66,7 @@ pub struct BidiStream<Q, A> {
 }
 
 impl<Q, A: Message + Default> BidiStream<Q, A> {
-    /// `None` at the end. Also errs if the stream should move to another member. An error is final. Cancel-safe.
+    /// `None` at the end. Also fails if the stream should move to another member. An error is final. Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<A>, StreamError> {
         let message = tokio::select! {
             biased;
@@ -111,7 +111,7 @@ impl Upstream {
         self.own_member().own_client.clone()
     }
 
-    /// Runs work of the proxy itself at one member. Errs if it should be done again at another one.
+    /// Runs work of the proxy itself at one member. Fails if it should be done again at another one.
     pub async fn run_own<T, F>(&self, work: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,

@@ -20,12 +20,12 @@ pub struct WholeResponse {
     deadline: Option<Instant>,
     /// A broken connection is reported to the client.
     source: (Arc<Client>, Connection),
-    /// Of the message.
+    /// The length of the message.
     pub len: usize,
 }
 
 impl WholeResponse {
-    /// Reads up to the prefix. Errs if the call has failed, or the message is larger than `bytes_max`.
+    /// Reads up to the prefix. Fails if the call has failed, or the message is larger than `bytes_max`.
     pub async fn begin(
         response: http::Response<Body>,
         source: (Arc<Client>, Connection),

@@ -171,7 +171,7 @@ pub(crate) fn system_roots() -> Roots {
     Roots::new(found.certs.iter().filter_map(|der| Certificate::parse(der).ok()).collect())
 }
 
-/// Errs unless the file is a list of revoked certificates.
+/// Fails unless the file is a list of revoked certificates.
 pub fn check_revocations(path: &Path) -> Result<(), SetupError> {
     RevokedSerials::load(path).map(drop)
 }

@@ -158,7 +158,7 @@ impl AuditLog {
         &self.shared.policy
     }
 
-    /// Errs if the policy stops this request, because the log is failing.
+    /// Fails if the policy stops this request, because the log is failing.
     pub fn admit(&self, user: &str, request: &Request) -> Result<(), Unwritable> {
         if self.shared.stops(request)
             && self.failure().is_some()

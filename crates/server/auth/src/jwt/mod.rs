@@ -38,7 +38,7 @@ pub struct Jwt {
 }
 
 impl std::fmt::Debug for Jwt {
-    /// Without keys and tokens.
+    /// Leaves out keys and tokens.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Jwt").field("method", &self.method).finish_non_exhaustive()
     }

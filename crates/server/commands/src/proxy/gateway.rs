@@ -98,7 +98,7 @@ async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
     until_signal(serving, stop).await
 }
 
-/// Errs if an endpoint is the gateway itself, which would forward connections to itself forever.
+/// Fails if an endpoint is the gateway itself, which would forward connections to itself forever.
 async fn check_loop(
     resolver: &StubResolver,
     address: &str,

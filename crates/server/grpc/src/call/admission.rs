@@ -15,7 +15,7 @@ static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 /// The metadata key that carries the client's version.
 static CLIENT_API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
-/// Returns the caller's credentials. Errs with the status to send if the metadata break a rule.
+/// Returns the caller's credentials. Fails with the status to send if the metadata break a rule.
 pub fn admit<T>(handle: &MemberHandle, request: &tonic::Request<T>) -> Result<Credentials, tonic::Status> {
     admit_headers(handle, request.metadata().as_ref())?;
     Ok(Credentials::of(request))
@@ -38,7 +38,8 @@ pub fn lacks_leader(handle: &MemberHandle, headers: &HeaderMap) -> bool {
     !handle.shared.published.status.has_leader() && is_leader_wanted(headers.get(&HAS_LEADER))
 }
 
-/// Errs if this member is a learner and learners do not serve this call. A range must also pass [`admit_linearizable`].
+/// Fails if this member is a learner and learners do not serve this call. A range must also pass
+/// [`admit_linearizable`].
 pub fn admit_method(handle: &MemberHandle, method: Method, headers: &HeaderMap) -> Result<(), tonic::Status> {
     match method.row() {
         row if row.for_learners => Ok(()),
@@ -48,7 +49,7 @@ pub fn admit_method(handle: &MemberHandle, method: Method, headers: &HeaderMap) 
     }
 }
 
-/// Errs if this member is a learner, and the caller could ask a voter for current data instead.
+/// Fails if this member is a learner, and the caller could ask a voter for current data instead.
 pub fn admit_linearizable(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), tonic::Status> {
     if is_learner(handle) && !headers.contains_key(ACCEPTS_LEARNER) { Err(not_for_learners(handle)) } else { Ok(()) }
 }

@@ -42,7 +42,7 @@ impl RequestTap {
         self.begun.len()
     }
 
-    /// Takes the next bytes, and returns the tap if it needs more. Errs if the service must not get the message.
+    /// Takes the next bytes, and returns the tap if it needs more. Fails if the service must not get the message.
     pub fn take(mut self: Box<Self>, data: &Bytes) -> Result<Option<Box<RequestTap>>, Status> {
         let message = match first_message(data).filter(|_| self.begun.is_empty()) {
             Some(message) => message,

@@ -17,7 +17,7 @@ use tonic::Status;
 /// The deadline of a call; the status if the header is malformed.
 pub type Deadline = Result<Option<Instant>, Status>;
 
-/// Reads the deadline from the headers. Errs if the value is malformed or the deadline has passed.
+/// Reads the deadline from the headers. Fails if the value is malformed or the deadline has passed.
 pub fn of(headers: &HeaderMap) -> Deadline {
     let Some(value) = httpserver::find_header(headers, &GRPC_TIMEOUT) else { return Ok(None) };
     let text = String::from_utf8_lossy(value.as_bytes());

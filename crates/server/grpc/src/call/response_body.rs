@@ -19,7 +19,7 @@ pub const BYTES_MAX: usize = i32::MAX as usize;
 
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
-/// Errs if a message is longer than [`BYTES_MAX`].
+/// Fails if a message is longer than [`BYTES_MAX`].
 pub fn check_length(bytes: usize) -> Result<(), Failure> {
     if bytes > BYTES_MAX { Err(Failure::TooLarge { bytes, max: BYTES_MAX }) } else { Ok(()) }
 }

@@ -76,7 +76,7 @@ fn respond<R: Message>(result: Result<Reply<R>, Status>, mut call: Call) -> http
     }
 }
 
-/// Encodes a response with its prefix. Errs if it is too long to be sent.
+/// Encodes a response with its prefix. Fails if it is too long to be sent.
 pub fn framed<R: Message>(response: Response<R>) -> Result<Framed, Status> {
     let length = response.get_ref().encoded_len();
     check_length(length)?;

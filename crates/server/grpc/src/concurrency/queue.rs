@@ -217,7 +217,7 @@ pub(super) fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec
     TxnRequest { compare: vec![compare], success: ops(success), failure: ops(failure) }
 }
 
-/// Errs if a transaction must be refused. The quota is checked only here, not again when the entry is applied.
+/// Fails if a transaction must be refused. The quota is checked only here, not again when the entry is applied.
 async fn check(handle: &MemberHandle, request: &TxnRequest) -> Result<(), Failure> {
     handle.check_quota(quota::txn_cost(request)).await?;
     checks::txn(request, handle.shared.settings.limits.txn_ops_max)?;

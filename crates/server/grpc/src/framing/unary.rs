@@ -47,7 +47,7 @@ where
     Reading::Pending(Box::pin(read_encoded(first, body, bytes_max).map(|message| decode(message?))))
 }
 
-/// Decodes a request. Errs as tonic does.
+/// Decodes a request. Fails as tonic does.
 pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(|error| Status::internal(error.to_string()))
 }

@@ -74,7 +74,7 @@ async fn take_turn(turns: FairSemaphore, caller: CallerId) {
         let _turn = turns.acquire(&caller, 1).await;
         tokio::task::yield_now().await;
     });
-    // It errs only if the thread is ending.
+    // This fails only if the thread is ending.
     let _ending = turn.await;
 }
 

@@ -25,7 +25,8 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
             _ => return Err(Failure::wrong_reply()),
         }
         let term = *first_term.get_or_insert_with(|| handle.shared.published.status.get().term);
-        // These futures are large. Boxed, they are not copied with each renewal at the leader.
+        // These futures are large. Boxing them keeps this function's future small for renewals that the leader answers
+        // itself.
         let forwarded = Box::pin(forward_renewal(handle, id, deadline));
         let cut_off = Box::pin(leader::cut_off(handle, began, term));
         // Don't return "no leader": on that error, the Go client abandons leases that require a leader.
@@ -37,7 +38,7 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
     }
 }
 
-/// `None` if another attempt is due.
+/// Forwards a renewal to the leader. Returns `None` if the caller should try again.
 async fn forward_renewal(handle: &MemberHandle, id: i64, deadline: Instant) -> Result<Option<Option<i64>>, Failure> {
     let leader = leader::find(handle, deadline).await?;
     let call = move |url: String, timeout| async move { handle.peer_client().lease_renew(&url, id, timeout).await };

@@ -102,8 +102,8 @@ pub struct UnreachableLeader {
     failures: Vec<String>,
 }
 
-/// Errs if calls can't be forwarded to the leader, although raft may work: its messages also take the
-/// connections that the leader opens. Asks the leader only if the last forwarded call has failed.
+/// Fails if calls can't be forwarded to the leader, although raft may work: its messages also take the connections that
+/// the leader opens. Asks the leader only if the last forwarded call has failed.
 pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> {
     let unreachable = &handle.shared.forwarding.unreachable_leader;
     let id = unreachable.load(Relaxed);
@@ -155,7 +155,7 @@ async fn probe(handle: &MemberHandle, id: u64) -> Result<(), UnreachableLeader> 
     Err(UnreachableLeader { id, failures })
 }
 
-/// Waits for a leader. Its URLs are empty if it is this member. Errs with `NoLeader` if there is none by the deadline.
+/// Waits for a leader. Its URLs are empty if it is this member. Fails with `NoLeader` if there is none by the deadline.
 pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Failure> {
     let mut leader = handle.shared.published.leader.clone();
     let known = tokio::time::timeout_at(deadline, leader.wait_for(|leader| *leader != 0)).await;
@@ -171,7 +171,7 @@ pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Fa
     Ok(Leader { id, urls: urls_of(&handle.view().members().to_proto(), id) })
 }
 
-/// Waits before the next attempt. Errs with `timeout_error` if the deadline leaves no time for one.
+/// Waits before the next attempt. Fails with `timeout_error` if the deadline leaves no time for one.
 pub async fn wait_before_retry(deadline: Instant, timeout_error: ClientError) -> Result<(), Failure> {
     if Instant::now() + PAUSE >= deadline {
         return Err(timeout_error.into());

@@ -64,7 +64,7 @@ async fn promote_at_leader(
     }
 }
 
-/// Promotes a learner if this member leads. Errs with `NotLeader` otherwise.
+/// Promotes a learner if this member leads. Fails with `NotLeader` otherwise.
 async fn promote_here(handle: &MemberHandle, id: u64) -> Result<Vec<Member>, Failure> {
     let member = members::Member { id, ..Default::default() };
     let context = ChangeContext { member, is_promote: true };

@@ -17,7 +17,7 @@ const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 const PROOF_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct SharedArchiveState {
-    /// Without secrets.
+    /// The URL without its secrets.
     pub url: String,
     pub is_encrypted: bool,
     pub(super) marks: Marks,

@@ -27,7 +27,7 @@ impl LockedPages {
         Ok(LockedPages { inner, mapped: std::fs::File::open(path)?, pages: Mutex::default() })
     }
 
-    /// Adjusts the lock to the size of the file. Errs only if nothing can be locked; later failures are logged.
+    /// Adjusts the lock to the size of the file. Fails only if nothing can be locked; later failures are logged.
     fn adjust_lock(&self) -> io::Result<()> {
         let len = usize::try_from(self.inner.len()?).unwrap_or(usize::MAX);
         let mut pages = self.pages.lock();

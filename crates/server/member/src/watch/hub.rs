@@ -181,7 +181,7 @@ impl WatchHub {
                     self.catch_up();
                     key_watchers.notify_missed();
                 }
-                // It errs if the member ends.
+                // This fails if the member ends.
                 Ok(()) = epochs.changed() => self.wake_all(),
                 delivery = feed.next(), if may_deliver => {
                     let Some(delivery) = delivery else { return };

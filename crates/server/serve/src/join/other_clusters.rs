@@ -23,7 +23,7 @@ const LISTENING_AFTER: Duration = Duration::from_millis(50);
 /// See [`Identity::process`]. The keys of a new hasher are random.
 static PROCESS: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
 
-/// By address. They are kept, since each new one would log in.
+/// The clients by address. They are kept, since each new one would log in.
 type Clients = BTreeMap<String, Client>;
 
 /// What this member tells at [`web::IDENTITY_PATH`].

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Join {
-    /// For a member that has stopped as removed. Errs if its data must stay where it is.
+    /// For a member that has stopped as removed. Fails if its data must stay where it is.
     pub(crate) fn confirm_removal(&self, member: &MemberContext, signals: &mut Signals) -> Result<Ended, ServeError> {
         let own = member.published.reader.view().members().clone();
         if own.is_removed(member.identity.member_id) {

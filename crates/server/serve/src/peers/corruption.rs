@@ -64,7 +64,7 @@ impl HashRequester<'_> {
     }
 }
 
-/// The check before a member serves. Errs if its data differ from those of the others.
+/// The check before a member serves. Fails if its data differ from those of the others.
 pub fn check_before_serving(booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
     let view = booted.reader.view();
     let own = match view.kv().hash_kv(0, view.hash_rule()) {

@@ -134,7 +134,7 @@ fn old_package(line: &Line<'_>) -> &'static str {
     raft.or_else(module).unwrap_or("etcdserver")
 }
 
-/// The directory, file and line of the call, such as `member/boot.rs:63`.
+/// The directory, file and line of the call, such as `member/start.rs:63`.
 fn caller(line: &Line<'_>) -> String {
     format!("{}:{}", short(line.file), line.line)
 }

@@ -10,7 +10,7 @@ use super::text::{self, MetricType, label};
 #[derive(Clone, Debug, Default)]
 pub struct DiagnosisScrape {
     pub diagnosis: Diagnosis,
-    /// Of this member.
+    /// The certificates of this member.
     pub certificates: Vec<CertificateFacts>,
 }
 

@@ -46,7 +46,7 @@ struct Sender {
 }
 
 impl Exporter {
-    /// Errs if the address is invalid. A connection is opened only when there are spans to send.
+    /// Fails if the address is invalid. A connection is opened only when there are spans to send.
     pub fn start(config: &TracingConfig) -> io::Result<Exporter> {
         let address = config.address.strip_prefix("http://").unwrap_or(&config.address);
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|why| {

@@ -66,7 +66,7 @@ impl Call {
         }
     }
 
-    /// Starts a call that streams responses, and perhaps requests. Errs if the request can't be read.
+    /// Starts a call that streams responses, and perhaps requests. Fails if the request can't be read.
     pub async fn open(self, services: &Arc<Services>, source: Source) -> Result<Responses, Status> {
         if self.is_read_only
             && let Err(refusal) = read_only::check_method(self.method.rpc)

@@ -19,7 +19,7 @@ pub struct Metadata {
     pub timeout: Option<Duration>,
 }
 
-/// Errs if the timeout is malformed.
+/// Fails if the timeout is malformed.
 pub fn of(sent: &HeaderMap) -> Result<Metadata, Status> {
     let mut headers = HeaderMap::new();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));

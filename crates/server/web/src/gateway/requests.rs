@@ -71,7 +71,7 @@ impl Objects {
         }
     }
 
-    /// The next chunk of text. Errs if this request has to give up its memory.
+    /// The next chunk of text. Fails if this request has to give up its memory.
     async fn next_chunk(&mut self) -> Result<Option<Bytes>, Status> {
         self.incoming.set_bytes(self.splitter.shrink()).map_err(exhausted)?;
         // Between two requests, a stream may be silent for long.

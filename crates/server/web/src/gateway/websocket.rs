@@ -74,7 +74,7 @@ pub async fn upgrade(
     let bytes_max = text_bytes_max(gateway.services.receive_bytes_max());
     let config = WebSocketConfig::default().read_buffer_size(FRAGMENT_BYTES).max_message_size(Some(bytes_max));
     tokio::spawn(async move {
-        // It errs if the client has left.
+        // This fails if the client has left.
         let Ok(upgraded) = upgrade.await else { return };
         let stream = ShortFrames::new(TokioIo::new(upgraded), bytes_max);
         let socket = WebSocket::from_raw_socket(stream, Role::Server, Some(config)).await;

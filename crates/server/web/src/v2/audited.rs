@@ -60,7 +60,7 @@ pub(super) fn set_user(parts: &request::Parts, name: &str) {
     parts.extensions.get::<Arc<Observed>>().into_iter().for_each(|observed| observed.set_user(name));
 }
 
-/// Reports the parameters of a request for a key. Errs if it must not be executed.
+/// Reports the parameters of a request for a key. Fails if it must not be executed.
 pub(super) fn admit_key(parts: &request::Parts, request: &V2Request) -> Result<(), V2Error> {
     let Some(observed) = parts.extensions.get::<Arc<Observed>>() else { return Ok(()) };
     let key = request.path.strip_prefix(KEYS_PREFIX).unwrap_or_default();

@@ -46,7 +46,7 @@ pub(super) enum FormError {
 pub(super) struct Form(Vec<(String, String)>);
 
 impl Form {
-    /// Parses query and body. Errs with the first error.
+    /// Parses query and body. Fails with the first error.
     pub(super) async fn read(parts: &request::Parts, body: Body) -> Result<Form, FormError> {
         let mut form = Form::default();
         let mut failure = None;

@@ -43,7 +43,7 @@ struct Found {
     status: ArchiveStatusResponse,
 }
 
-/// By endpoint. Each login is an entry in the log, so a wait must not repeat it.
+/// The clients by endpoint. Each login is an entry in the log, so a wait must not repeat it.
 type Clients = BTreeMap<String, Client>;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {

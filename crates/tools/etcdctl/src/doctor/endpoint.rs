@@ -60,7 +60,7 @@ impl Answer {
     }
 }
 
-/// Errs with the reason.
+/// Fails with the reason.
 pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
     tokio::select! {
         answer = ask_as_user(ctx, endpoint) => answer,

@@ -29,7 +29,7 @@ pub struct Done {
     pub changes: u64,
     pub transactions: u64,
     pub revision: i64,
-    /// Those of all transactions.
+    /// The revisions of all transactions.
     pub revisions: Vec<i64>,
     /// Whether a response was lost, so that one of the revisions may be later than its transaction.
     pub is_in_doubt: bool,

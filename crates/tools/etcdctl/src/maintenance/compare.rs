@@ -58,7 +58,7 @@ struct Sample {
 
 struct Row<'a> {
     member: &'a Member,
-    /// Errs with the reason why the page can't be read.
+    /// Fails with the reason why the page can't be read.
     sample: Result<Sample, String>,
 }
 

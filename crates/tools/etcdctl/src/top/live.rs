@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::screen::{self, Column, Layout};
 use super::{Members, Options, Report};
 
-/// For terminals that don't tell their size.
+/// The size for terminals that don't report theirs.
 const SIZE_DEFAULT: (usize, usize) = (80, 24);
 
 pub async fn run(members: &Members<'_>, mut reports: Vec<Report>, options: Options) -> Result<(), Exit> {

@@ -16,7 +16,7 @@ use super::{CORRUPT, Failure, HAS_ALARMS, member_name};
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member waits for the others before it answers.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(30);
-/// For each part of a snapshot.
+/// The timeout for each part of a snapshot.
 const PART_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct RunningMember {

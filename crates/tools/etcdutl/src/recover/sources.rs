@@ -44,7 +44,7 @@ pub struct Sources {
     pub doubtful_logs: BTreeSet<String>,
     /// The directories whose log and database can both be used, the verified ones first.
     sound: Vec<Directory>,
-    /// Those of which only the log can be used.
+    /// The directories of which only the log can be used.
     damaged: Vec<Directory>,
     /// They hold the databases that replace damaged ones.
     scratch_dirs: Vec<TempDir>,

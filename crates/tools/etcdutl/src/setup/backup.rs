@@ -51,12 +51,12 @@ impl<'a> Backup<'a> {
         Backup { url: url.to_owned(), key: self.key.clone(), credentials: self.credentials.clone(), ..*self }
     }
 
-    /// Without secrets.
+    /// The URL without its secrets.
     pub fn shown_url(&self) -> String {
         archivestore::display_url(&self.url)
     }
 
-    /// Errs if a member would not start with the credentials.
+    /// Fails if a member would not start with the credentials.
     pub fn check_credentials(&self) -> Result<(), String> {
         self.credentials.as_ref().map_or(Ok(()), |credentials| credentials.check(&self.url))
     }
@@ -97,7 +97,7 @@ impl<'a> Backup<'a> {
         }
     }
 
-    /// Errs unless the members could begin an archive there. Without their credentials, that can't be known.
+    /// Fails unless the members could begin an archive there. Without their credentials, that can't be known.
     pub fn check_new_location(&self, url: &str) -> Result<(), String> {
         if self.credentials.is_none() && matches!(archivestore::directory_of(url), Ok(None)) {
             return Ok(());

@@ -27,7 +27,7 @@ impl Pair {
         Pair { cert: directory.join(format!("{stem}.pem")), key: directory.join(format!("{stem}-key.pem")) }
     }
 
-    /// Errs unless the certificate belongs to the key.
+    /// Fails unless the certificate belongs to the key.
     pub fn load(&self) -> Result<(Certificate, KeyPair), Exit> {
         let unusable = |why: String| Exit::error(format!("cannot use {}: {why}", self.cert.display()));
         tls::check_pair(&self.cert, &self.key).map_err(|error| unusable(error.to_string()))?;

@@ -69,7 +69,7 @@ impl Credentials {
         variables
     }
 
-    /// Errs if a member would not start with them. Files that only the machines have can't be checked here.
+    /// Fails if a member would not start with them. Files that only the machines have can't be checked here.
     pub fn check(&self, url: &str) -> Result<(), String> {
         let variables = self.for_this_machine();
         if variables.iter().any(|(name, value)| names_file(name, value) && !Path::new(value).is_file()) {

@@ -114,7 +114,7 @@ pub fn overrides(values: &Values, flags: &[TypedFlag<bool>]) -> Vec<String> {
     flags.iter().filter(|flag| values.get(**flag)).map(|flag| format!("--{}", flag.flag.name)).collect()
 }
 
-/// Errs if a member would not start with its files.
+/// Fails if a member would not start with its files.
 pub fn payloads(directory: &Directory) -> Result<Vec<Payload>, Exit> {
     for member in &directory.members {
         member.settings()?;
@@ -193,7 +193,7 @@ pub struct Delivery<'a> {
 }
 
 impl<'a> Delivery<'a> {
-    /// Errs if a machine refuses its files.
+    /// Fails if a machine refuses its files.
     pub fn offer(
         directory: &'a Directory,
         machines: &'a [Machine],

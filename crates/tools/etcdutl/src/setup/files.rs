@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use cli::exit::Exit;
 
-/// Has each replaced file under its old path, followed by a number.
+/// The directory that keeps a copy of each replaced file, under its old path, followed by a number.
 pub const PREVIOUS: &str = "operator/previous";
 pub const SECRET: u32 = 0o600;
 pub const PUBLIC: u32 = 0o644;
@@ -19,7 +19,7 @@ pub struct Files {
 }
 
 enum Change {
-    /// A file, or a directory before any file in it.
+    /// A new file or directory. A directory is recorded before the files in it.
     Created(PathBuf),
     Replaced {
         path: PathBuf,
@@ -44,7 +44,7 @@ impl Files {
         write_atomically(path, content.as_ref(), mode).map_err(|error| failed("write", path, &error))
     }
 
-    /// Takes back all writes. If that fails, the replaced files are still among the previous ones.
+    /// Undoes all writes. If that fails, copies of the replaced files are still in [`PREVIOUS`].
     pub fn undo(&self) -> io::Result<()> {
         self.changes.take().into_iter().rev().try_for_each(|change| match change {
             Change::Created(path) if path.is_dir() => fs::remove_dir(path),
@@ -82,7 +82,7 @@ impl Files {
     }
 }
 
-/// Reads a text as the server reads its own, however an editor has saved it.
+/// Reads a text file in any encoding that the server accepts for its own files.
 pub fn read(path: &Path) -> Result<String, Exit> {
     let bytes = fs::read(path).map_err(|error| failed("read", path, &error))?;
     gotext::decode_text(bytes).map_err(|why| Exit::error(format!("{}: {why}", path.display())))

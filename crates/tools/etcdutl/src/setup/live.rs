@@ -97,7 +97,7 @@ impl Live {
         Ok(views::combine(first, views))
     }
 
-    /// The present members. Errs unless the cluster has a majority that works.
+    /// The present members. Fails unless the cluster has a majority that works.
     pub fn members(&self) -> Result<Vec<Member>, String> {
         let mut lists = self.ask(&methods::MEMBER_LIST, &MemberListRequest { linearizable: true }, CALL_TIMEOUT)?;
         Ok(lists.swap_remove(0).members)
@@ -116,7 +116,7 @@ impl Live {
         answers.into_iter().filter_map(|status| status.header).max_by_key(|header| header.revision)
     }
 
-    /// What is wrong with the archive, as the members see it. Errs if none answers.
+    /// What is wrong with the archive, as the members see it. Fails if none answers.
     pub fn archive_problem(&self) -> Result<Option<ArchiveProblem>, String> {
         let mut answers = self.ask(&methods::ARCHIVE_STATUS, &ArchiveStatusRequest {}, CALL_TIMEOUT)?;
         // A machine that has missed a restore answers for the old cluster, whose revision is lower.

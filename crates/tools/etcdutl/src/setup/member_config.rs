@@ -81,7 +81,7 @@ impl Member {
         self.path.join(path.strip_prefix(INSTALLED).unwrap_or(path))
     }
 
-    /// The settings as the server reads them. Errs if it would refuse them.
+    /// The settings as the server reads them. Fails if it would refuse them.
     pub fn settings(&self) -> Result<Box<config::Config>, Exit> {
         let invalid = |why: String| Exit::error(format!("{}: {why}", self.path.join(FILE).display()));
         let settings = config::from_text(&self.config).map_err(invalid)?;

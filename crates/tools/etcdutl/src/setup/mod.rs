@@ -1,8 +1,9 @@
 //! `init` and `cluster`: the configuration, certificates and secrets of a cluster (docs/production.md).
 //!
-//! A command records what the operator wants with one atomic write. [`Directory::update`] then brings all other files in
-//! line with that. So the next command completes an interrupted one. A command that fails takes back
-//! what it has written. `deliver`, `restore`, `drill`, `status` and `rebuild` have modules of their own, and log in on the machines.
+//! A command records what the operator wants with one atomic write. [`Directory::update`] then brings all other files
+//! in line with that. So the next command completes an interrupted one. A command that fails undoes what it has
+//! written. `deliver`, `restore`, `drill`, `status` and `rebuild` have modules of their own, and log in on the
+//! machines.
 
 mod advice;
 mod archive_move;

@@ -10,12 +10,13 @@ use crate::read::{ReadTx, Root};
 use crate::write::tree_editor::{BucketChange, Change, PACKED_FILL_PERCENT};
 use crate::write::{Node, WriteTx};
 
-/// The minimum number of leaves in a step, however large they are. The last one is also the first one of the next step.
+/// The minimum number of leaves in a step, however large they are. The last leaf of a step is also the first leaf of
+/// the next.
 const LEAVES_MIN: usize = 4;
-/// Leaves are rewritten if that saves at least their number of pages divided by this.
+/// Leaves are rewritten if that saves at least one in this many of their pages.
 const PAGES_PER_SAVED: u64 = 32;
 
-/// The next leaf is that of this key, in the first bucket from this name on.
+/// Where repacking continues: at the leaf that contains `key`, in the first bucket whose name is not before `bucket`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Position {
     bucket: Vec<u8>,
@@ -77,7 +78,7 @@ fn find_changes(base: &ReadTx, root: u64, key: &[u8], pages_max: u64) -> Result<
             changes.extend(run.leaves.iter().map(|leaf| (Bytes::copy_from_slice(leaf.key(0)), Change::Repack)));
         }
         pages_left = pages_left.saturating_sub(run.pages().max(1));
-        // Only a damaged tree leads back.
+        // The next key is greater unless the tree is damaged. This check prevents an endless loop.
         next = run.next.filter(|next| *next > key);
     }
     if !changes.is_sorted_by_key(|(key, _)| key) {
@@ -107,7 +108,7 @@ impl Run {
         Err(Error::corrupt(root, "the tree is too deep"))
     }
 
-    /// Adds nothing to the cache, so that it keeps what clients read.
+    /// Bypasses the page cache, so that the pages that clients read are not evicted.
     fn read_leaves(&mut self, base: &ReadTx, branch: &Page, first: usize, pages_max: u64) -> Result<()> {
         let mut pages = 0;
         for id in (first..branch.count()).map(|i| branch.child(i)) {

@@ -7,7 +7,7 @@ mod tests;
 
 use bolt::Origin;
 
-/// The mark is written for each sector of the log, which holds fewer entries than this.
+/// The commit mark is written for each sector of the log, which holds fewer entries than this.
 const UNMARKED_ENTRIES_MAX: u64 = 32;
 /// Only a restore makes a snapshot in this term, since the first election begins the next one.
 pub(crate) const RESTORED_TERM: u64 = 1;
@@ -20,7 +20,7 @@ pub(super) struct DirectoryFacts {
     pub origin: Origin,
     /// The last entry in the database file, or 0 if that can't be read.
     pub database_index: u64,
-    /// Of the newest snapshot.
+    /// The index of the newest snapshot.
     pub snapshot_index: u64,
     pub snapshot_term: u64,
     pub mark: Mark,
@@ -42,7 +42,7 @@ pub(super) struct LogFacts {
     /// The entries begin after this one.
     pub snapshot_index: u64,
     pub last_index: u64,
-    /// Of the last hard state.
+    /// The commit index of the last hard state.
     pub commit: u64,
     /// The first entry that removes this member.
     pub removal_index: Option<u64>,
@@ -73,7 +73,8 @@ pub(super) enum Start {
     Resume { commit: u64 },
     /// Drops the entries after this commit index, and removes the other members.
     FormNewCluster { commit: u64 },
-    /// Lets the log go on from the database, and decides again. The log's own entries count up to this index.
+    /// Continues the log after the database's last entry, and decides again. The log's own entries count up to this
+    /// index.
     SkipToDatabase { commit: u64 },
 }
 
@@ -90,15 +91,17 @@ pub(super) enum Refusal {
 }
 
 impl DirectoryFacts {
-    /// The log counts as truncated if it ends before this entry. A forced member goes on with what it has.
+    /// The log counts as truncated if it ends before this entry. With `--force-new-cluster`, the member starts with
+    /// whatever it has.
     pub fn last_index_min(&self) -> Option<u64> {
         let is_binding = matches!(self.mark, Mark::OfTheseFiles(_)) && !self.is_forced;
         self.marked_commit().filter(|_| is_binding)
     }
 
-    /// The last entry that this member has committed, as far as its mark tells.
+    /// The last entry that this member has committed, as far as its commit mark shows.
     pub fn marked_commit(&self) -> Option<u64> {
-        // A restore may have been copied over the old files, so that the mark takes its log for the old one.
+        // A restore may have been copied over the old files, so that the commit mark seems to belong to the restored
+        // log.
         let is_restored = self.origin.is_foreign()
             && (self.snapshot_term, self.snapshot_index) == (RESTORED_TERM, self.database_index);
         match self.mark {
@@ -119,7 +122,7 @@ pub(super) fn decide(directory: &DirectoryFacts, log: &LogFacts, database: &Data
 
 /// The part of the decision that must precede the opening of the database, which gives it checksums of this member.
 pub(super) fn check_origin(directory: &DirectoryFacts, log: &LogFacts) -> Result<(), Refusal> {
-    // Without a mark that the log has reached, the log may as well have lost its end.
+    // Unless the log reaches a commit mark, it is just as possible that the log has lost its end.
     let Some(mark) = directory.last_index_min() else { return Ok(()) };
     let is_copied_in = match directory.origin {
         Origin::OtherChecksums => true,
@@ -149,7 +152,8 @@ fn decide_unforced(log: &LogFacts, database: &DatabaseFacts) -> Result<Start, Re
 }
 
 fn decide_forced(directory: &DirectoryFacts, log: &LogFacts, database: &DatabaseFacts) -> Result<Start, Refusal> {
-    // After a power failure, only the mark may show that the last writes are committed. No leader will say so.
+    // After a power failure, only the commit mark may show that the last writes are committed, and there is no leader
+    // to confirm them.
     let marked = directory.marked_commit().filter(|mark| *mark <= log.last_index && !directory.origin.is_foreign());
     let log = LogFacts { commit: log.commit.max(marked.unwrap_or(0)), ..*log };
     let is_removal_committed = log.removal_index.is_some_and(|index| index <= log.commit.max(database.applied_index));

@@ -77,7 +77,7 @@ impl RecordHistory {
     }
 
     fn put(&mut self, at: Revision, kv: KeyValue) {
-        // a record without a key raises the revision of a restored snapshot
+        // A record without a key raises the revision of a restored snapshot.
         if kv.key.is_empty() && kv.version == 0 {
             return;
         }
@@ -89,7 +89,7 @@ impl RecordHistory {
             self.problem(at, &text);
         }
         let (created, version) = (kv.create_revision, kv.version);
-        // copied, so that the key does not keep the whole record in memory
+        // The key is copied, so that it does not keep the whole record in memory.
         let key = Bytes::copy_from_slice(&kv.key);
         self.keys.insert(key, NewestRecord { revision: at.main, created, version, lease: kv.lease, tombstone: false });
     }

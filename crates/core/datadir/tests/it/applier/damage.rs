@@ -1,4 +1,4 @@
-//! What the applier goes on with after it has met a damaged page.
+//! Which work the applier continues after it has found a damaged page.
 
 use proto::errors::ClientError;
 use proto::raftpb::Message;

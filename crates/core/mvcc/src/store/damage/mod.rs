@@ -22,7 +22,7 @@ use crate::index::{Change, Index};
 use crate::revision::{RecordKey, Revision};
 use crate::store::digest::{hash_of_crc, index_hash, record_hash};
 
-/// After all revisions.
+/// A revision that sorts after all real ones.
 const NEVER: Revision = Revision::first_of(i64::MAX);
 /// The most combinations that [`divide`] tries for each half of the holes. With this limit, a wrong combination has the
 /// right sum in fewer than one of 2^32 searches.

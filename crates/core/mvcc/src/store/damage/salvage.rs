@@ -27,7 +27,7 @@ use crate::store::{EntryId, index_file};
 
 /// The placeholder for the value of a lost put.
 pub const LOST_VALUE: &[u8] = b"\0this value was lost with a damaged page\0";
-/// Of one commit of the copy.
+/// The size of one commit of the copy.
 const BATCH_BYTES: usize = 8 << 20;
 
 /// A put in an entry of the log, whether or not it has taken effect.
@@ -65,7 +65,7 @@ impl Salvaged {
 /// The last commit of a database, or the one before it.
 pub struct DamagedFile {
     tx: ReadTx,
-    /// By name. Those that are lost have an unreadable root.
+    /// The buckets by name. Those that are lost have an unreadable root.
     buckets: BTreeMap<Bytes, bolt::Bucket>,
     has_lost_buckets: bool,
     applied: EntryId,

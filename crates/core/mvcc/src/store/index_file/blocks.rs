@@ -29,7 +29,7 @@ impl BlockWriter {
         BlockWriter { file, offset: 0, checksum: 0, block: vec![0; HEADER_BYTES] }
     }
 
-    /// Of all blocks that were flushed.
+    /// The checksum of all blocks that were flushed.
     pub fn checksum(&self) -> u32 {
         self.checksum
     }

@@ -54,9 +54,9 @@ struct NextFile {
 struct Files {
     current: Option<OpenFile>,
     next: Option<NextFile>,
-    /// Of the commit in progress.
+    /// The overlay of the commit in progress.
     overlay: Option<Arc<Overlay>>,
-    /// Of the last commit that was recorded.
+    /// The fingerprint of the last commit that was recorded.
     fingerprint: Bytes,
     weight: u64,
     /// After a failure, the next attempt waits until this many changes are committed.

@@ -32,11 +32,12 @@ pub struct CommitResult(pub(super) ResultKind);
 pub(super) enum ResultKind {
     Committed {
         committed: Option<mvcc::Committed>,
-        /// Its directory has vanished. The member goes on, since its open files may be the last copy of its data.
+        /// Whether the directory for the snapshot file has vanished. The member keeps running, since its open files may
+        /// be the last copy of its data.
         lacks_snapshot_file: bool,
     },
     Shrunk(mvcc::Shrunk),
-    /// The job has met a damaged page.
+    /// The job has found a damaged page.
     Damaged(mvcc::Error),
 }
 

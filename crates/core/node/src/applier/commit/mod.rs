@@ -22,7 +22,8 @@ pub use job::{CommitJob, CommitResult};
 pub(super) use scheduler::CommitScheduler;
 pub use timer::BatchIntervals;
 
-/// Changes of this size are worth a commit. Larger commits would take memory, and delay the syncs of the log.
+/// A commit is no longer postponed once the changes reach this size. Larger commits would take memory, and delay the
+/// syncs of the log.
 const POSTPONED_BYTES_MAX: usize = 512 << 10;
 
 type Reply = (Ticket, Result<ApplyResponse, ApplyError>);
@@ -172,7 +173,7 @@ impl Applier {
             replies: self.delayed_replies.take_swept(),
             defragment: std::mem::take(&mut self.commits.defragment),
         };
-        // kept in `waiting` until a hard state with commit >= index is durable
+        // The job stays in `waiting` until a hard state with a commit index of at least `index` is durable.
         let job = self.state.seal(index);
         self.state.seal_downgrade();
         self.commits.timer.clear();
@@ -221,7 +222,7 @@ impl Applier {
                     out.snapshots.push(ReadySnapshot { to: sealed.address(to), source: source.clone() });
                 }
             }
-            // the file already contains later entries; the next commit serves these requests
+            // The file already contains later entries; the next commit serves these requests.
             None => self.commits.snapshots.extend(sealed.snapshots),
         }
     }

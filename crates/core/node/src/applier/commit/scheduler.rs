@@ -14,13 +14,13 @@ use crate::event::Ticket;
 pub(in crate::applier) struct CommitScheduler {
     pub(super) durable_commit: u64,
     pub(super) snapshot_index: u64,
-    /// Of the entries that were applied since the last snapshot file was begun.
+    /// The size of the entries that were applied since the last snapshot file was begun.
     pub(super) bytes_since_snapshot: usize,
     /// Whether to create a snapshot file with the next commit, regardless of the number of entries.
     pub(super) force_snapshot_file: bool,
-    /// Whether to create none at all.
+    /// Whether the creation of snapshot files is suspended.
     pub are_snapshot_files_held: bool,
-    /// The applied index when a snapshot file could last not be written.
+    /// The applied index at the last failure to write a snapshot file.
     pub(super) failed_snapshot_index: u64,
     pub timer: CommitTimer,
     pub(super) commit_soon: bool,
@@ -66,7 +66,7 @@ impl CommitScheduler {
         self.asked_durable = false;
     }
 
-    /// Where the newest snapshot on disk stands.
+    /// The index of the newest snapshot on disk.
     pub fn snapshot_index(&self) -> u64 {
         self.snapshot_index
     }
@@ -153,8 +153,8 @@ impl CommitScheduler {
         sealed.replies
     }
 
-    /// Called after a snapshot at this index replaced the state. Sealed changes of the old state are void; requests
-    /// that waited for them now wait for the new state. No sweep is pending any more.
+    /// Called after a snapshot at this index replaced the state. Sealed changes of the old state are discarded;
+    /// requests that waited for them now wait for the new state. No sweep is pending any more.
     pub fn replaced(&mut self, snapshot_index: u64, replies: &mut Vec<Reply>) {
         if let Some((_, sealed)) = self.waiting.take() {
             replies.extend(self.put_back(sealed));

@@ -1,4 +1,5 @@
-//! Schedules the steps of a defragmentation. Nothing else shrinks the file: its free pages carry a member over a full disk.
+//! Schedules the steps of a defragmentation. Nothing else shrinks the file: its free pages let a member keep writing
+//! while the disk is full.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::event::Ticket;
 
 /// The usual size of a page, to express a step in pages.
 const PAGE_BYTES: u64 = 4096;
-/// The file may grow by one step, and stays so if the member stops then. So a step is at most this part of the file.
+/// The file may grow by one step, and keeps that size if the member stops then. So a step is at most the size of the
+/// file divided by this number.
 const FILE_PER_STEP: u64 = 8;
 /// A step of this size is allowed however small the file is.
 const STEP_BYTES_MIN: u64 = 512 << 10;
@@ -29,7 +31,7 @@ pub(super) struct Shrinking {
     held_since: Option<Duration>,
     /// The requests for the running defragmentation.
     waiters: Vec<Ticket>,
-    /// Those for the next one. The running one may have passed the leaves that they are about.
+    /// The requests for the next defragmentation. The running one may already have passed the leaves that they concern.
     next_waiters: Vec<Ticket>,
 }
 
@@ -68,7 +70,8 @@ impl Shrinking {
 }
 
 impl Applier {
-    /// Lets the requests go on whose compactions are swept. They then wait for the commit that has these deletions.
+    /// Admits the defragmentation requests whose compactions have been swept. They then wait for the commit that
+    /// contains these deletions.
     pub(super) fn admit_defragmentations(&mut self) {
         let (store, commits) = (self.state.store(), &mut self.commits);
         for (_, ticket) in commits.unswept.extract_if(.., |(revision, _)| store.has_swept(*revision)) {

@@ -57,7 +57,7 @@ impl CommitTimer {
         }
     }
 
-    /// All changes so far are sealed or void.
+    /// Called when all changes so far have been sealed or discarded.
     pub fn clear(&mut self) {
         *self = CommitTimer { last_write: self.last_write, ..CommitTimer::new(self.intervals) };
     }

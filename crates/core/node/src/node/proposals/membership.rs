@@ -98,7 +98,7 @@ impl ReconfigRules<'_> {
     }
 
     fn check_promotion(&self, id: u64) -> Result<(), ClientError> {
-        // only the leader knows the learner's progress
+        // Only the leader knows the learner's progress.
         let Some(matched) = self.matched else { return Err(ClientError::NotLeader) };
         let Some(target) = self.members.iter().find(|member| member.id == id) else {
             return Err(ClientError::MemberNotFound);

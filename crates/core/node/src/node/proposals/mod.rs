@@ -1,8 +1,8 @@
 //! Pending proposals: held back without a leader, appended to the log, or forwarded with an unknown result.
 //!
-//! The applier responds to a proposal after applying it. This table only tracks which proposals may have to be
-//! expired, and which are proven lost (docs/design.md). The node sends no proposal twice, and an expired one may still be
-//! applied.
+//! The applier responds to a proposal after applying it. This table only tracks which proposals may have to be expired,
+//! and which are proven lost (docs/design.md#a-write-is-proposed-again-only-if-it-is-proven-lost). The node sends no
+//! proposal twice, and an expired one may still be applied.
 
 mod conf_changes;
 mod membership;

@@ -19,7 +19,7 @@ fn reads(cluster: &Cluster) -> Vec<LogRead> {
     reads.collect()
 }
 
-/// Answers the last read with so many entries after the first one.
+/// Answers the last read with `count` entries after the first one.
 fn serve(cluster: &mut Cluster, count: usize) {
     let first = reads(cluster).last().unwrap().first as usize;
     let entries = cluster.log[first - 1..].iter().take(1 + count).cloned().collect();

@@ -189,7 +189,7 @@ impl Cluster {
         self.propose(ProposalKind::Client, 1)
     }
 
-    /// So many writes in one turn.
+    /// Proposes `count` writes in one iteration of the driver's loop.
     pub fn write_many(&mut self, count: usize) {
         (0..count).for_each(|_| self.handle(Event::Propose(self.proposal(ProposalKind::Client, 1))));
         self.settle();

@@ -78,7 +78,7 @@ fn nodes(r: &mut JsonReader<'_>) -> Result<OrdMap<Key, Node>> {
         if !node_member(r, top)?
             && let Some(OpenNode { key, node, .. }) = stack.pop()
         {
-            // the first one may have been a directory, whose children would then belong to the second
+            // The first one may have been a directory, whose children would then belong to the second.
             if done.insert(key, node).is_some() {
                 return r.fail("a node twice");
             }
@@ -87,7 +87,7 @@ fn nodes(r: &mut JsonReader<'_>) -> Result<OrdMap<Key, Node>> {
     if !done.contains_key("") {
         return r.fail("no root");
     }
-    // requests cannot change these directories, and the tree depends on them
+    // Requests cannot change these directories, and the tree depends on them.
     for lasting in [Key::root(), Key::of(CLUSTER_PREFIX), Key::of(KEYS_PREFIX)] {
         if done.get(lasting.as_str()).is_some_and(|node| !node.is_directory() || node.expires.is_some()) {
             return r.fail("the root, /0 or /1 is no lasting directory");
@@ -96,7 +96,7 @@ fn nodes(r: &mut JsonReader<'_>) -> Result<OrdMap<Key, Node>> {
     Ok(done)
 }
 
-// returns false at the end of the node
+// Returns false at the end of the node.
 fn node_member(r: &mut JsonReader<'_>, top: &mut OpenNode) -> Result<bool> {
     let Some(name) = r.member(&mut top.first)? else {
         return Ok(false);
@@ -222,7 +222,7 @@ fn stats(r: &mut JsonReader<'_>, stats: &mut Stats) -> Result<()> {
             (_, Some(counter)) => *counter = n,
             ("getsSuccess", None) => success = n,
             ("getsFail", None) => fail = n,
-            // watchers do not outlive the process that counted them
+            // Watchers do not outlive the process that counted them.
             _ => {}
         }
         Ok(())

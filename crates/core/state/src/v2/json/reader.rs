@@ -166,7 +166,7 @@ impl<'a> JsonReader<'a> {
         })
     }
 
-    // an unpaired surrogate becomes the replacement character
+    // An unpaired surrogate becomes the replacement character.
     fn unicode(&mut self) -> Result<char> {
         let high = self.hex()?;
         if (0xd800..0xdc00).contains(&high) && self.text[self.at..].starts_with(b"\\u") {

@@ -28,7 +28,7 @@ impl TreeView {
         w.into_bytes()
     }
 
-    // the map is in depth-first order, so that a node's depth determines which open nodes it closes
+    // The map is in depth-first order, so that a node's depth determines which open nodes it closes.
     fn write_nodes(&self, w: &mut JsonWriter) {
         let mut open = 0;
         for (key, node) in &self.nodes {
@@ -68,7 +68,7 @@ fn write_head(w: &mut JsonWriter, key: &Key, node: &Node) {
     w.raw(",\"Children\":");
 }
 
-// a name as it appears between the quotes
+// Returns a name as it appears between the quotes.
 fn escaped(name: &str) -> String {
     let mut w = JsonWriter::default();
     w.string(name);

@@ -111,7 +111,7 @@ struct EncodedResponse {
     /// The response is the field `range_response` of a `RangeStreamResponse`.
     is_part: bool,
     header: ResponseHeader,
-    /// Of the `RangeResponse`.
+    /// The length of the `RangeResponse`.
     len: usize,
     keys: Keys,
     found: Found,

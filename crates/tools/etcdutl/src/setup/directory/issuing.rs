@@ -23,7 +23,7 @@ pub enum Reissue {
 }
 
 impl Directory {
-    /// That of a certificate that is issued now.
+    /// The validity of a certificate that is issued now.
     pub fn validity(&self) -> Validity {
         Validity { now: self.now, days: self.record.certificate_days }
     }

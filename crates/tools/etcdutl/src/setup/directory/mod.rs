@@ -151,7 +151,7 @@ impl Directory {
         &self.record.name
     }
 
-    /// Errs unless all members have the same one.
+    /// Fails unless all members have the same one.
     pub fn token(&self) -> Result<String, Exit> {
         let token = self.members[0].text(member_config::TOKEN);
         let is_shared = self.members.iter().all(|member| member.text(member_config::TOKEN) == token);

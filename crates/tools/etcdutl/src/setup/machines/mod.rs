@@ -31,7 +31,7 @@ pub struct Machine {
     pub name: String,
     pub host: String,
     pub data_dir: String,
-    /// Errs with the reason why it can't be reached.
+    /// Fails with the reason why it can't be reached.
     session: Result<Arc<Session>, String>,
 }
 
@@ -43,14 +43,14 @@ pub enum Access {
 }
 
 pub struct Facts {
-    /// In seconds since 1970.
+    /// The machine's time in seconds since 1970.
     pub clock: i64,
     pub service: Service,
     /// What the member has last told systemd, such as what it waits for.
     pub status_text: String,
     /// If a restore keeps the member from starting, the note that it has left.
     pub fence: Option<String>,
-    /// That of the cluster for which the member was stopped.
+    /// The token of the cluster for which the member was stopped.
     pub fence_token: String,
     /// That of the cluster whose restored data waits here; empty if none does.
     pub staged_token: String,

@@ -24,7 +24,7 @@ impl OldCluster {
         OldCluster { candidates: [in_directory, others].concat(), voters }
     }
 
-    /// Errs with those who may still run, unless a majority is stopped or gone. Members are known by their peer URLs,
+    /// Fails with those who may still run, unless a majority is stopped or gone. Members are known by their peer URLs,
     /// because a new machine may have the name of an old one that still runs.
     pub fn check(&self, stopped: &[Member], gone: &[String]) -> Result<(), Vec<&Member>> {
         let may_run = |member: &&Member| !is_among(member, stopped) && !gone.contains(&autopilot::name_of(member));

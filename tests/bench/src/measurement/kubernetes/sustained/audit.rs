@@ -12,7 +12,7 @@ use std::time::Duration;
 /// An event may outlive its TTL by this time, and by two more TTLs, since each new leader extends its lease.
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(120);
 
-/// Notes what is wrong as violations. Errs only if it cannot check.
+/// Notes what is wrong as violations. Fails only if it cannot check.
 pub async fn check(run: &Run, watchers: Watchers) -> Result<(), BoxError> {
     let overdue = run.leases_began.get().elapsed().saturating_sub(2 * run.plan.event_ttl() + EXPIRY_DELAY_MAX);
     let (revision, sequences) = watchers.finish(run).await?;

@@ -46,7 +46,8 @@ impl Ledger {
         (object.is_being_written, object.is_uncertain) = (false, true);
     }
 
-    /// Takes the state that a failed comparison has found; the write goes on. Errs unless an abandoned write explains it.
+    /// Takes the state that a failed comparison has found; the write goes on. Fails unless an abandoned write explains
+    /// it.
     pub fn conflict(&mut self, number: usize, found: Stored) -> Result<(), String> {
         let is_as_expected = found == self.objects[number].known;
         let outcome = self.check(number, found);
@@ -54,7 +55,7 @@ impl Ledger {
         if is_as_expected { Err(format!("object {number} is unchanged, but a comparison has failed")) } else { outcome }
     }
 
-    /// Errs if the object cannot be in this state.
+    /// Fails if the object cannot be in this state.
     pub fn check(&self, number: usize, found: Stored) -> Result<(), String> {
         let Object { known, is_uncertain, .. } = self.objects[number];
         let is_next = found.version == known.version + 1 && found.revision > known.revision;
@@ -64,7 +65,7 @@ impl Ledger {
         Err(format!("object {number} is {found:?}, but its last acknowledged write made it {known:?}"))
     }
 
-    /// Errs if nobody can have created the object.
+    /// Fails if nobody can have created the object.
     pub fn check_created(&self, number: usize) -> Result<(), String> {
         let Object { known, is_uncertain, .. } = self.objects[number];
         if known.version > 0 || is_uncertain { Ok(()) } else { Err(format!("object {number} was never written")) }

@@ -132,7 +132,7 @@ impl Members {
         Ok(spawn_blocking(erase).await??)
     }
 
-    /// Errs with the end of its log if a member has ended by itself.
+    /// Fails with the end of its log if a member has ended by itself.
     pub fn check_running(&self) -> Result<(), BoxError> {
         for (member, server) in self.servers.borrow_mut().iter_mut().enumerate() {
             if let Some(server) = server

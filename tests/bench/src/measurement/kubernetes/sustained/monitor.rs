@@ -20,7 +20,7 @@ const FREE_MEMORY_BYTES_MIN: u64 = 1 << 30;
 const DISK_ALLOWANCE: u64 = 2;
 const GIB: f64 = (1 << 30) as f64;
 
-/// Returns the disk space that a run may use. Errs if it probably needs more.
+/// Returns the disk space that a run may use. Fails if it probably needs more.
 pub fn disk_limit(plan: &Plan, given_bytes: Option<u64>) -> Result<u64, BoxError> {
     let directory = std::env::temp_dir();
     let (needed, usable) = (plan.disk_bytes(), free_bytes(&directory)?.saturating_sub(FREE_DISK_BYTES_MIN));

@@ -126,8 +126,8 @@ impl Plan {
         Duration::from_secs_f64((self.length.as_secs_f64() * EVENT_TTL_SHARE).max(EVENT_TTL_SECS_MIN).round())
     }
 
-    /// Events expire in the order of their numbers and at the rate of their creation. This one lives at least so long after the
-    /// first lease was requested.
+    /// Events expire in the order of their numbers and at the rate of their creation. This one lives at least this long
+    /// after the first lease was requested.
     pub fn event_expiry(&self, number: usize) -> Duration {
         Duration::from_secs_f64(number as f64 / self.writes_per_sec(Kind::Event))
     }

@@ -57,7 +57,8 @@ impl Sequence {
         self.complete_revision = self.complete_revision.max(revision);
     }
 
-    /// Errs unless writers, watcher and store agree about an object. The store was read at the watcher's last revision.
+    /// Fails unless writers, watcher and store agree about an object. The store was read at the watcher's last
+    /// revision.
     pub fn check_end(&self, ledger: &Ledger, number: usize, stored: Stored) -> Result<(), String> {
         let seen = self.objects[number];
         if seen == Seen::Deleted && stored == Stored::default() {
