@@ -55,7 +55,7 @@ impl RetryLimiter {
     }
 
     /// Forgets the attempts of steps that have worked, or whose failure says nothing about the next attempt.
-    pub fn forget(&mut self, is_void: impl Fn(Step) -> bool) {
-        self.attempts.retain(|step, _| !is_void(*step));
+    pub fn forget(&mut self, is_obsolete: impl Fn(Step) -> bool) {
+        self.attempts.retain(|step, _| !is_obsolete(*step));
     }
 }

@@ -128,10 +128,13 @@ impl<'a> Cluster<'a> {
         let own = self.reporting().map(|facts| (facts.id, &facts.write, &facts.read));
         let of_client = self.trials.iter().map(|trial| (trial.member_id, &trial.write, &trial.read));
         // That alarm refuses reads on purpose.
-        let is_void = request == Request::Read && self.alarms(AlarmType::Corrupt).next().is_some();
+        let is_failure_expected = request == Request::Read && self.alarms(AlarmType::Corrupt).next().is_some();
         let pick = move |(id, write, read): (u64, &'a Option<Attempt>, &'a Option<Attempt>)| {
             let attempt = if request == Request::Write { write } else { read };
-            attempt.as_ref().filter(|attempt| !is_void || !attempt.has_failed()).map(|attempt| (id, attempt))
+            attempt
+                .as_ref()
+                .filter(|attempt| !is_failure_expected || !attempt.has_failed())
+                .map(|attempt| (id, attempt))
         };
         own.chain(of_client).filter_map(pick)
     }

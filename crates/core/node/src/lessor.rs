@@ -293,7 +293,7 @@ impl Lessor {
         lease.revocation_index = 0;
         self.ends.push(Reverse((ends, id)));
         self.queue_checkpoint(id, now);
-        self.drop_void_queue_entries();
+        self.drop_stale_queue_entries();
     }
 
     fn queue_checkpoint(&mut self, id: i64, now: Duration) {
@@ -305,7 +305,7 @@ impl Lessor {
     }
 
     /// Renewals leave stale queue entries behind. Rebuilds the queue if there are many more entries than leases.
-    fn drop_void_queue_entries(&mut self) {
+    fn drop_stale_queue_entries(&mut self) {
         if self.ends.len() > 64 + 4 * self.leases.len() {
             self.ends = self
                 .leases

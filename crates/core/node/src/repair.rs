@@ -65,12 +65,12 @@ impl Files {
         self.dir.receiving(FILE_NUMBER)
     }
 
-    fn twin(&self, name: layout::Name) -> PathBuf {
+    fn temp_path(&self, name: layout::Name) -> PathBuf {
         self.dir.path(name).with_added_extension("new")
     }
 
     fn remove(&self) {
-        for path in [self.db(), self.twin(layout::CHECKSUMS), self.twin(layout::KEY_INDEX)] {
+        for path in [self.db(), self.temp_path(layout::CHECKSUMS), self.temp_path(layout::KEY_INDEX)] {
             // If a file can't be removed, the next attempt overwrites it.
             let _stays = self.disk.remove_file(&path);
         }
@@ -122,8 +122,8 @@ impl Staging {
         file.sync_all()?;
         let options = mvcc::Options {
             cache_bytes: 1 << 20,
-            checksums_path: Some(files.twin(layout::CHECKSUMS)),
-            index_path: Some(files.twin(layout::KEY_INDEX)),
+            checksums_path: Some(files.temp_path(layout::CHECKSUMS)),
+            index_path: Some(files.temp_path(layout::KEY_INDEX)),
             ..mvcc::Options::default()
         };
         let mut store = mvcc::Store::open(files.disk.clone(), &files.db(), options)?;
@@ -175,8 +175,8 @@ impl StagedDb {
         let state = State::open(StateOptions {
             disk: files.disk.clone(),
             db_path: files.db(),
-            checksums_path: Some(files.twin(layout::CHECKSUMS)),
-            index_path: Some(files.twin(layout::KEY_INDEX)),
+            checksums_path: Some(files.temp_path(layout::CHECKSUMS)),
+            index_path: Some(files.temp_path(layout::KEY_INDEX)),
             cache_bytes: options.cache_bytes / 8,
             unwritten_bytes_max: options.unwritten_bytes_max / 4,
             v2_snapshot: Some(V2Snapshot { index: record.index, term: record.term, json: self.start.json.clone() }),
@@ -237,8 +237,8 @@ impl StagedDb {
         replacement::replace(disk, dir, db)?;
         for name in [layout::CHECKSUMS, layout::KEY_INDEX] {
             // A small database has no key index.
-            if disk.exists(&self.files.twin(name))? {
-                disk.rename(&self.files.twin(name), &dir.path(name))?;
+            if disk.exists(&self.files.temp_path(name))? {
+                disk.rename(&self.files.temp_path(name), &dir.path(name))?;
             }
         }
         disk.sync_dir(&dir.member())

@@ -98,8 +98,8 @@ impl Holds {
             Probe::Call(_) => (&self.calls, check.interval_ms * u64::from(check.failures - 1)),
             Probe::Ttl { .. } => (&self.heartbeats, 0),
         };
-        let doubt_ms = tally.mass_detection_ms().saturating_sub(failing_ms);
-        Some(critical_since_ms.max(tally.held_ms) + check.deregister_after_ms?.max(doubt_ms))
+        let detection_wait_ms = tally.mass_detection_ms().saturating_sub(failing_ms);
+        Some(critical_since_ms.max(tally.held_ms) + check.deregister_after_ms?.max(detection_wait_ms))
     }
 }
 

@@ -12,9 +12,9 @@ use tonic::{Code, Status};
 /// For a put or a deletion of one key, outside a transaction.
 #[inline]
 pub fn refuse_ineffective_setting(handle: &MemberHandle, key: &[u8], metadata: &MetadataMap) -> Result<(), Status> {
-    let is_void =
+    let is_ineffective =
         (key == stored::SIZE || key == stored::PAUSED) && is_rust_client(metadata) && has_received_copy(handle);
-    if is_void {
+    if is_ineffective {
         let text = "etcdserver: settings have been copied into this cluster, so a write of this key alone has no effect; \
                     use `etcdctl autopilot` of the members' release";
         return Err(Status::new(Code::FailedPrecondition, text));

@@ -229,7 +229,7 @@ pub fn boot(options: BootOptions, now: Now) -> Result<BootedMember, BootError> {
         source,
     })?;
     let unix_secs = now.unix_millis / 1000;
-    stale::forget_twins(options.disk.as_ref(), &dir);
+    stale::remove_temp_files(options.disk.as_ref(), &dir);
     stale::set_old_repair_aside(options.disk.as_ref(), &dir, unix_secs)?;
     node::replacement::make_room(options.disk.as_ref(), &dir, unix_secs);
     if !has_log {

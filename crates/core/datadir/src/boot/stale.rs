@@ -58,12 +58,13 @@ fn forget(
 }
 
 /// Removes the files that an interrupted repair or defragmentation has made for a database that is gone.
-pub(super) fn forget_twins(disk: &dyn Disk, dir: &MemberDir) {
+pub(super) fn remove_temp_files(disk: &dyn Disk, dir: &MemberDir) {
     for name in [layout::CHECKSUMS, layout::KEY_INDEX] {
         for extension in ["new", "new.tmp"] {
-            let twin = dir.path(name).with_added_extension(extension);
+            let temp_path = dir.path(name).with_added_extension(extension);
             // A failure is ignored, because a leftover file only takes space.
-            let _stays = disk.exists(&twin).and_then(|exists| if exists { disk.remove_file(&twin) } else { Ok(()) });
+            let _stays =
+                disk.exists(&temp_path).and_then(|exists| if exists { disk.remove_file(&temp_path) } else { Ok(()) });
         }
     }
 }

@@ -375,8 +375,8 @@ fn replace(earlier: &Member, cluster: &ClusterView, record: &Record, survey: &Su
     let id = earlier.id;
     let name = name_of(earlier);
     let urls = earlier.peer_urls.join(",");
-    let is_it = |answer: &Answer| matches!(answer, Answer::Member { member_id, .. } if *member_id == id);
-    if let Some((address, _)) = survey.answers.iter().find(|(_, answer)| is_it(answer)) {
+    let is_that_member = |answer: &Answer| matches!(answer, Answer::Member { member_id, .. } if *member_id == id);
+    if let Some((address, _)) = survey.answers.iter().find(|(_, answer)| is_that_member(answer)) {
         return Step::Refuse(format!(
             "a living member has the name {name} and the peer URL {urls}; it answers at {address}. Give this machine a \
              name and a peer URL of its own"

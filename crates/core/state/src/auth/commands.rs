@@ -164,8 +164,8 @@ impl AuthStore {
         if user.has_no_password() {
             return Err(ClientError::AuthFailed);
         }
-        let named = if tokens_are_named_as_in_3_4(cx.cluster_version) { cx.index } else { cx.index - 1 };
-        let token = format!("{}.{named}", r.simple_token);
+        let token_index = if tokens_are_named_as_in_3_4(cx.cluster_version) { cx.index } else { cx.index - 1 };
+        let token = format!("{}.{token_index}", r.simple_token);
         cx.effects.push(Effect::TokenIssued { token: token.clone(), username: r.name });
         Ok(token)
     }

@@ -69,9 +69,9 @@ pub async fn persist<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Res
 
 /// The member with this name or ID.
 pub fn find<'a>(members: impl Iterator<Item = &'a Member> + Clone, word: &str) -> Result<&'a Member, Exit> {
-    let is_it =
+    let is_named_member =
         |member: &&Member| (member.name == word && !word.is_empty()) || u64::from_str_radix(word, 16) == Ok(member.id);
-    match members.clone().filter(is_it).collect::<Vec<_>>()[..] {
+    match members.clone().filter(is_named_member).collect::<Vec<_>>()[..] {
         [member] => Ok(member),
         [] => {
             let names: Vec<String> = members.map(name_of).collect();

@@ -37,7 +37,7 @@ impl Files {
     pub fn write(&self, path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Result<(), Exit> {
         match fs::read(path) {
             Ok(old) if old == content.as_ref() => return Ok(()),
-            Ok(old) => self.keep(path, old)?,
+            Ok(old) => self.save_previous(path, old)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.note_creation(path),
             Err(error) => return Err(failed("read", path, &error)),
         }
@@ -61,8 +61,11 @@ impl Files {
 
     pub fn has_replaced_certificates_in(&self, directory: &Path) -> bool {
         let is_pem = |path: &Path| path.extension().is_some_and(|extension| extension == "pem");
-        let is_it = |change: &Change| matches!(change, Change::Replaced { path, .. } if path.starts_with(directory) && is_pem(path));
-        self.changes.borrow().iter().any(is_it)
+        let is_replaced_pem = |change: &Change| match change {
+            Change::Replaced { path, .. } => path.starts_with(directory) && is_pem(path),
+            Change::Created(_) => false,
+        };
+        self.changes.borrow().iter().any(is_replaced_pem)
     }
 
     fn note_creation(&self, path: &Path) {
@@ -70,7 +73,7 @@ impl Files {
         self.changes.borrow_mut().extend(missing.into_iter().rev().map(|part| Change::Created(part.to_owned())));
     }
 
-    fn keep(&self, path: &Path, old: Vec<u8>) -> Result<(), Exit> {
+    fn save_previous(&self, path: &Path, old: Vec<u8>) -> Result<(), Exit> {
         let base = self.root.join(PREVIOUS).join(path.strip_prefix(&self.root)?);
         let mut copies = (1..=u64::MAX).map(|number| base.with_added_extension(number.to_string()));
         let copy = copies.find(|copy| !copy.exists()).expect("some number is free");

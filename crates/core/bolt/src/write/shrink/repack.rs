@@ -14,7 +14,7 @@ use crate::write::{Node, WriteTx};
 /// the next.
 const LEAVES_MIN: usize = 4;
 /// Leaves are rewritten if that saves at least one in this many of their pages.
-const PAGES_PER_SAVED: u64 = 32;
+const PAGES_PER_SAVED_PAGE: u64 = 32;
 
 /// Where repacking continues: at the leaf that contains `key`, in the first bucket whose name is not before `bucket`.
 #[derive(Clone, Debug, Default)]
@@ -136,6 +136,6 @@ impl Run {
         }
         let pieces = all.split(page_size, PACKED_FILL_PERCENT);
         let packed: u64 = pieces.iter().map(|piece| piece.size().div_ceil(page_size) as u64).sum();
-        packed < self.pages() && (self.pages() - packed) * PAGES_PER_SAVED >= self.pages()
+        packed < self.pages() && (self.pages() - packed) * PAGES_PER_SAVED_PAGE >= self.pages()
     }
 }
