@@ -67,7 +67,7 @@ impl ReadIndexQueue {
     }
 
     /// After a pause, the rounds in progress no longer confirm the leadership.
-    pub fn void_confirmation(&mut self) {
+    pub fn discard_confirmation(&mut self) {
         for round in &mut self.rounds {
             self.confirmation_wanted |= std::mem::take(&mut round.confirms);
         }
@@ -157,7 +157,7 @@ impl ReadIndexQueue {
 
     /// Removes and returns all reads, because the member stops.
     pub fn drain(&mut self) -> Vec<Ticket> {
-        self.void_confirmation();
+        self.discard_confirmation();
         let mut all: Vec<Ticket> = self.rounds.drain(..).flat_map(|round| round.tickets).collect();
         all.append(&mut self.waiting);
         all.extend(self.confirmed.drain(..).flat_map(|(_, tickets)| tickets));
@@ -240,7 +240,7 @@ mod tests {
         reads.want_confirmation();
         assert!(!reads.finish_round(100, 5, SEC).confirms && reads.needs_round());
         reads.begin(101, SEC);
-        reads.void_confirmation();
+        reads.discard_confirmation();
         assert!(!reads.finish_round(101, 5, SEC).confirms && reads.needs_round());
         reads.begin(102, SEC);
         reads.want_confirmation();

@@ -40,7 +40,7 @@ impl Reads {
 
     /// Makes sure that only a round which begins from now on counts as a confirmation of the leadership.
     pub fn restart_confirmation(&mut self) {
-        self.queue.void_confirmation();
+        self.queue.discard_confirmation();
     }
 
     /// When the waiting reads should get their round; never if there are none.

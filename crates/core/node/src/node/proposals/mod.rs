@@ -170,7 +170,7 @@ impl Proposals {
     }
 
     /// Called when a database was installed, which may contain any of the proposals.
-    pub fn void_proofs(&mut self) {
+    pub fn discard_proofs(&mut self) {
         self.unknown.iter_mut().chain(&mut self.appended).for_each(|sent| sent.term = None);
     }
 
@@ -309,7 +309,7 @@ mod tests {
         let mut proposals = Proposals::new(7 * SEC);
         proposals.forwarded(1, None, SEC);
         proposals.forwarded(2, Some(4), SEC);
-        proposals.void_proofs();
+        proposals.discard_proofs();
         proposals.forwarded(3, Some(4), SEC);
         proposals.forwarded(4, Some(4), SEC);
         proposals.appended(5, 11, Some(5), SEC);

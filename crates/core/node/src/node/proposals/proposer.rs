@@ -172,7 +172,7 @@ impl Proposer {
     pub fn applied(&mut self, cx: &mut Context, tickets: &[Ticket]) {
         self.proposals.applied(cx.applied.index, tickets);
         if cx.applied.snapshot_installed {
-            self.proposals.void_proofs();
+            self.proposals.discard_proofs();
         }
         for ticket in self.proposals.take_lost(cx.applied.term) {
             cx.reply(ticket, NodeResponse::Lost);
