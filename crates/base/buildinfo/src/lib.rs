@@ -7,7 +7,7 @@
 use std::sync::OnceLock;
 
 /// Quorate's own version.
-pub const VERSION: &str = "0.3.0";
+pub const VERSION: &str = "0.4.0";
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
