@@ -68,7 +68,7 @@ impl Writer {
                 return None;
             }
             queue.is_writer_idle = true;
-            self.shared.has_lines.wait(&mut queue);
+            queue = self.shared.has_lines.wait(queue);
         }
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES
