@@ -11,6 +11,7 @@
       if (labels[cell.cellIndex]) cell.dataset.label = labels[cell.cellIndex];
       cell.classList.toggle("sentence", isSentence(cell));
     }
+    for (const code of table.querySelectorAll("td code")) code.classList.toggle("word", !/\s/.test(code.textContent));
   }
 
   function fit(table) {
