@@ -225,6 +225,7 @@ fn in_zone(local: DateTime, zone: &TimeZone, abbreviation: Option<&str>) -> Resu
     });
     match (&moments[..], abbreviation) {
         ([moment], _) => Ok(*moment),
+        ([], None) => Err("it is too far in the future".to_owned()),
         (_, Some(name)) => {
             Err(format!("{name} is not this machine's zone at that time; write an offset such as +01:00"))
         }
@@ -307,6 +308,7 @@ mod tests {
             ("2026-03-01 15:30 CST", "CST is not this machine's zone"),
             ("2026-03-01 15:30 Mars/Olympus", "no such zone"),
             ("2025-10-26 02:30", "has repeated it"),
+            ("9999-12-31 23:59", "too far in the future"),
             ("2025-03-30 02:30", "has skipped it"),
         ] {
             assert!(parse(text).is_err_and(|error| error.contains(why)), "{text}: {:?}", parse(text));
