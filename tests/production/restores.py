@@ -145,6 +145,7 @@ def members_that_are_not_gone(machines: Machines) -> None:
     machines.on(6, "apt-get install -y ./etcd-*.deb")
     machines.sh("cp -r prod elsewhere; etcdutl cluster add-member elsewhere m6=10.0.0.6; rm -r elsewhere/members/m[123]")
     machines.refuses("etcdutl cluster restore elsewhere --yes --gone m1,m2,m3", 1, "still takes writes")
+    machines.refuses("etcdutl cluster restore elsewhere --yes --gone m7", 128, "the known ones: m1, m2, m3, m6")
     machines.destroy(6)
     check(put(machines, "kept") == revision + 1, "it is no longer the old cluster")
 

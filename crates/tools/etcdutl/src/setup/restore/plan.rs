@@ -1,5 +1,7 @@
 //! What a restore will do, and its steps up to the point of no return.
 
+use std::collections::BTreeSet;
+
 use archive::Target;
 use cli::Values;
 use cli::exit::Exit;
@@ -291,12 +293,11 @@ fn at(machine: &Machine, why: &str) -> Exit {
 }
 
 fn check_majority(old: &OldCluster, places: &[Place<'_>], machines: &[Machine], gone: &[String]) -> Result<(), Exit> {
-    let is_known = |name: &&String| {
-        old.candidates.iter().any(|member| autopilot::name_of(member) == **name)
-            || machines.iter().any(|machine| machine.name == **name)
-    };
-    if let Some(name) = gone.iter().find(|name| !is_known(name)) {
-        return Err(Exit::bad_args(format!("--gone: there is no member {name:?}")));
+    let candidates = old.candidates.iter().map(autopilot::name_of);
+    let known = BTreeSet::from_iter(candidates.chain(machines.iter().map(|machine| machine.name.clone())));
+    if let Some(name) = gone.iter().find(|name| !known.contains(*name)) {
+        let known = Vec::from_iter(known).join(", ");
+        return Err(Exit::bad_args(format!("--gone: there is no member {name:?} among the known ones: {known}")));
     }
     let stopped: Vec<Member> = places.iter().map(|place| place.member.clone()).collect();
     old.check(&stopped, gone).map_err(|survivors| {
