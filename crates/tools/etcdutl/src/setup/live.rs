@@ -51,6 +51,12 @@ impl std::fmt::Display for ArchiveProblem {
     }
 }
 
+/// Why a member has not answered a call.
+enum Failure {
+    NoConnection(String),
+    Call(String),
+}
+
 pub struct Live {
     runtime: tokio::runtime::Runtime,
     urls: Vec<Url>,
@@ -147,7 +153,7 @@ impl Live {
             .is_err_and(|why| why.contains("invalid user ID or password"))
     }
 
-    /// Asks all members at once. There is at least one answer, or else the error of the first member.
+    /// Asks all members at once. There is at least one answer, or else the error that says most.
     fn ask<Req, Res>(&self, method: &Method<Req, Res>, request: &Req, limit: Duration) -> Result<Vec<Res>, String>
     where
         Req: Message + Clone + 'static,
@@ -162,7 +168,8 @@ impl Live {
         let ask_one = async |url: &Url| {
             // A client would try to connect again and again until its deadline.
             let connected = timeout(CONNECT_TIMEOUT, netio::connect_tcp(&url.authority, None)).await;
-            connected.map_err(|_| "no answer".to_owned())?.map_err(|error| error.to_string())?;
+            let connected = connected.map_err(|_| Failure::NoConnection("no answer".to_owned()))?;
+            connected.map_err(|error| Failure::NoConnection(error.to_string()))?;
             let answer = match (call(url, None).await, &self.password) {
                 (Err(error), Some(password)) if error.known() == Some(ClientError::UserEmpty) => {
                     call(url, Some(Credentials { user: super::names::ROOT.to_owned(), password: password.clone() }))
@@ -170,15 +177,17 @@ impl Live {
                 }
                 (answer, _) => answer,
             };
-            answer.map_err(|error| error.to_string())
+            answer.map_err(|error| Failure::Call(error.to_string()))
         };
-        let results: Vec<Result<Res, String>> = self.runtime.block_on(join_all(self.urls.iter().map(&ask_one)));
-        match &results[0] {
-            Err(why) if results.iter().all(Result::is_err) => {
-                Err(format!("no member answers ({}: {why})", self.urls[0]))
-            }
-            _ => Ok(results.into_iter().flatten().collect()),
+        let results: Vec<Result<Res, Failure>> = self.runtime.block_on(join_all(self.urls.iter().map(&ask_one)));
+        if results.iter().any(Result::is_ok) {
+            return Ok(results.into_iter().flatten().collect());
         }
+        let failures = self.urls.iter().zip(results).filter_map(|(url, result)| Some((url, result.err()?)));
+        // A member that is down must not hide why the others refuse the call.
+        let (url, Failure::Call(why) | Failure::NoConnection(why)) =
+            failures.min_by_key(|(_, failure)| matches!(failure, Failure::NoConnection(_))).expect("there is a member");
+        Err(format!("no member answers ({url}: {why})"))
     }
 }
 
