@@ -9,6 +9,7 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values, print};
 use proto::etcdserverpb::Member;
 use proto::reports::MemberReadiness;
+use proto::states::Readiness;
 use tls::UnixTime;
 
 use super::backup::Backup;
@@ -339,8 +340,10 @@ pub fn row_of<'a>(rows: &'a [MemberReadiness], name: &str) -> Option<&'a MemberR
 /// `None` if the member is ready.
 pub fn why_unready(machine: &Machine, rows: &Result<Vec<MemberReadiness>, String>) -> Option<String> {
     let seen = match rows.as_ref().map(|rows| row_of(rows, &machine.name)) {
-        Ok(Some(row)) if row.error.is_empty() => return isolation(rows.as_deref().unwrap_or_default(), row),
-        Ok(Some(row)) => row.error.clone(),
+        Ok(Some(row)) => match row.readiness() {
+            Readiness::Ready => return isolation(rows.as_deref().unwrap_or_default(), row),
+            Readiness::NotReady(why) => why.to_owned(),
+        },
         Ok(None) => "it is not in the cluster's list of members".to_owned(),
         Err(why) => why.clone(),
     };
@@ -351,7 +354,7 @@ pub fn why_unready(machine: &Machine, rows: &Result<Vec<MemberReadiness>, String
 /// A member that nobody can connect to still works over its own connections, for a while.
 fn isolation(rows: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
     let id = row.member.as_ref()?.id;
-    let mut others = rows.iter().filter(|other| other.error.is_empty() && other.member != row.member).peekable();
+    let mut others = rows.iter().filter(|other| other.is_ready() && other.member != row.member).peekable();
     let is_isolated = others.peek().is_some() && others.all(|other| other.disconnected.contains(&id));
     is_isolated.then(|| "no other member can connect to its peer URL".to_owned())
 }
