@@ -174,7 +174,8 @@ fn a_lost_root_password_is_replaced_as_documented() {
     shell(&lines.join("\n"), &[], "");
     let flag = flags[1].replace("key=", &format!("key={}/", scratch.path().display()));
     let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), free_ports(2));
-    let server = config.clone().with([flags[0], flag.as_str()]).start().expect("a server");
+    // Before 3.7, even `auth status` needs a login.
+    let server = config.clone().with([flags[0], flag.as_str(), "--compat-version=3.6"]).start().expect("a server");
     shell("etcdctl user add root:lost && etcdctl auth enable", &[], &config.url());
     let replaced = shell(&printed("give root a new").join("\n"), &["found\n", "found\n"], &config.url());
     assert!(replaced.ends_with("Password updated\r\n"), "{replaced}");
