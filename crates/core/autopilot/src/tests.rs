@@ -140,12 +140,27 @@ fn the_place_of_a_removed_voter_is_held_for_a_while() {
 }
 
 #[test]
+fn a_learner_that_appears_with_the_removal_waits_unless_it_has_the_address_of_the_voter() {
+    for (url, wait_secs) in [("http://voter", 0), ("http://spare", 10)] {
+        let mut cluster = Cluster::new(3, 1);
+        cluster.options.stable_after = Duration::ZERO;
+        let learner = cluster.members.pop().unwrap();
+        cluster.members[1].peer_urls = vec!["http://voter".into()];
+        assert_eq!(cluster.run(20), []);
+        cluster.members[1] = Member { peer_urls: vec![url.into()], ..learner };
+        assert_eq!(cluster.run(100), [(wait_secs, Promote(4))]);
+    }
+}
+
+#[test]
 fn no_place_is_held_against_a_later_learner_or_while_a_dead_voter_counts() {
     let mut cluster = Cluster::new(3, 1);
     cluster.options.stable_after = Duration::ZERO;
     let learner = cluster.members.pop().unwrap();
     assert_eq!(cluster.run(20), []);
-    cluster.members[1] = learner;
+    cluster.members.remove(1);
+    assert_eq!(cluster.run(1), []);
+    cluster.members.push(learner);
     assert_eq!(cluster.run(100), [(0, Promote(4))]);
     let mut cluster = Cluster::new(5, 2);
     assert_eq!(cluster.run(20), []);

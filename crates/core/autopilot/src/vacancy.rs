@@ -13,22 +13,26 @@ const HELD_FOR: Duration = Duration::from_secs(10);
 /// Tracks the removals of voters. Code that decides on promotions must first pass each new member list to it.
 #[derive(Debug, Default)]
 pub struct Vacancy {
-    voters: Vec<u64>,
-    learners: Vec<u64>,
-    /// The learners that existed before the last removal of a voter. A newer learner may be the returning voter.
+    voters: Vec<Member>,
+    /// The learners at the time when the last removal of a voter was noticed, except the returning voter.
     waiting: Vec<u64>,
     held_until: Duration,
 }
 
 impl Vacancy {
     pub fn note(&mut self, members: &[Member], now: Duration) {
-        let ids = |is_learner| members.iter().filter(move |it| it.is_learner == is_learner).map(|it| it.id).collect();
-        let voters_before = std::mem::replace(&mut self.voters, ids(false));
-        let learners_before = std::mem::replace(&mut self.learners, ids(true));
-        if voters_before.iter().any(|id| !self.voters.contains(id)) {
-            self.waiting = learners_before;
-            self.held_until = now + HELD_FOR;
+        let (learners, voters): (Vec<Member>, Vec<Member>) = members.iter().cloned().partition(|it| it.is_learner);
+        let mut removed = std::mem::replace(&mut self.voters, voters);
+        removed.retain(|earlier| self.voters.iter().all(|voter| voter.id != earlier.id));
+        if removed.is_empty() {
+            return;
         }
+        // Several changes can happen between two calls, so a learner that is new here may be older than the removal.
+        let is_returning = |learner: &Member| {
+            removed.iter().any(|voter| voter.peer_urls.iter().any(|url| learner.peer_urls.contains(url)))
+        };
+        self.waiting = learners.iter().filter(|learner| !is_returning(learner)).map(|learner| learner.id).collect();
+        self.held_until = now + HELD_FOR;
     }
 
     /// How long this learner must still wait before it may be promoted.
