@@ -11,7 +11,7 @@ import { TRANSACTION_BYTES_MAX } from "./plan.js";
 /** The member reads no more. The page reads larger files itself, if they are JSON or exports. */
 const FILE_BYTES_MAX = 512 << 10;
 const PAIR_OVERHEAD = 16;
-/** So many names of such a file go to the member, and so much of each beyond the prefix. */
+/** The number of names from such a file that go to the member, and the length of each beyond the prefix. */
 const [SAMPLE_NAMES, SAMPLE_BYTES] = [200, 100];
 
 /** @param {[name: Bytes, value: Bytes][]} pairs @param {AbortSignal} signal */

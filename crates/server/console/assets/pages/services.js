@@ -15,7 +15,7 @@ import { badge, card, command, empty, heading, mono, muted, notice, pager, table
 /** @import { Column } from "../ui/parts.js" */
 /** @typedef {{start: number, turn: (start: number) => void}} Paging */
 
-/** No further page is read beyond so many instances. */
+/** No further page is read beyond this many instances. */
 const INSTANCES_MAX = 5000;
 const ROWS_MAX = 200;
 const CHANGES_MAX = 20;
