@@ -119,6 +119,10 @@ def returns_before_the_spare(c: Cluster, *flags: str) -> None:
     c.found(*flags)
     c.join(4, *flags).ready()
     c.await_members("m1 m2 m3 (m4)")
+    if "--autopilot" in flags:
+        # The cluster is so new that the member which leads afterwards might never have seen m2 as a voter.
+        eventually("m1 leads", lambda: c.ctl("move-leader", f"{c.members()['m1']:x}"), tolerated=(Failed,))
+        c.await_note("Keeps m4 as a spare")
     c.wipe_and_await(2)
     eventually("a write at m2", lambda: c.ctl("put", "a", "b", at=[2]), tolerated=(Failed,))
     c.kill(3)
