@@ -150,7 +150,7 @@ fn limits_commands() -> [Command; 3] {
     let measured = |arg: Arg| arg.required(false).required_unless_present_any(["list", "report"]);
     let limits = Command::new("limits")
         .about("Makes one thing worse step by step, and fails if the first program does worse than the second")
-        .after_help("Needs root, unshare, taskset, ip, nft and openssl.")
+        .after_help("Needs root, unshare, taskset, ip, nft, cc and openssl.")
         .arg(Arg::new("curves").num_args(0..).help("names or PREFIX*; default: all"))
         .arg(switch("list", "print the curves and their steps"))
         .arg(switch("report", "measure nothing; judge the stored results, and draw their plots again"))
