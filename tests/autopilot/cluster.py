@@ -42,6 +42,9 @@ class Cluster(harness.Cluster):
     def found(self, *flags: Word) -> None:
         for member in (3, 1, 2):
             self.join(member, "--cluster-size=3", *flags)
+        # Two members already serve the cluster while the third has not written its log.
+        for member in (1, 2, 3):
+            self.servers[member].ready()
         self.await_members("m1 m2 m3")
         eventually("the size is stored", lambda: self.ctl("get", "/quorate/cluster/size"), tolerated=(Failed,))
 
