@@ -111,7 +111,7 @@ fn load(store: &mut Store, options: &StateOptions, reason: OpenReason) -> Result
         let mut members = tree.view().membership()?;
         // The tree does not contain the names in founding entries; the buckets of a member that applied them do.
         for member in stored.members.iter() {
-            if members.get(member.id).is_some_and(|stored_members| !stored_members.is_started()) {
+            if members.get(member.id).is_some_and(|in_tree| !in_tree.is_started()) {
                 members.set_attributes(member.id, member.attributes());
             }
         }

@@ -31,15 +31,15 @@ impl TreeView {
         let raft = self.value(&raft_path).ok_or_else(|| bad(&raft_path, "missing".to_owned()))?;
         let raft = RaftAttributes::from_json(raft.as_bytes()).map_err(|e| bad(&raft_path, e.to_string()))?;
         let path = format!("{}/{name}/attributes", members_path());
-        let stored_members = match self.value(&path) {
+        let attributes = match self.value(&path) {
             Some(json) => Attributes::from_json(json.as_bytes()).map_err(|e| bad(&path, e.to_string()))?,
             None => Attributes::default(),
         };
         Ok(Member {
             id,
-            name: stored_members.name,
+            name: attributes.name,
             peer_urls: raft.peer_urls,
-            client_urls: stored_members.client_urls,
+            client_urls: attributes.client_urls,
             is_learner: raft.is_learner,
         })
     }
@@ -61,7 +61,7 @@ impl TreeView {
             return false;
         };
         for member in membership.iter() {
-            if stored_members.get(member.id).is_some_and(|stored_members| !stored_members.is_started()) {
+            if stored_members.get(member.id).is_some_and(|stored| !stored.is_started()) {
                 stored_members.set_attributes(member.id, member.attributes());
             }
         }
