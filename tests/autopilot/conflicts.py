@@ -319,6 +319,14 @@ def a_copy_of_a_living_member_does_not_start(c: Cluster) -> None:
 
 
 @scenario
+def a_copy_whose_database_has_no_member_yet_does_not_start(c: Cluster) -> None:
+    c.found("--backend-batch-interval=1h")
+    c.servers[3].kill()
+    shutil.copytree(c.folder / "m3", c.folder / "m4")
+    c.expect_refusal(c.join(4), "must keep its name")
+
+
+@scenario
 def copies_of_a_single_member_are_reported(c: Cluster) -> None:
     join = [f"--join={c.urls(1, 2)}", "--name=m1"]
     c.launch(1, among=[1]).ready().stop()

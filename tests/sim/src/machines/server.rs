@@ -105,8 +105,7 @@ impl Tasks {
 
 fn refuse_copy(config: &Config, booted: &BootedMember) -> Response<()> {
     let joiner = member_options::joiner(config);
-    let stored = booted.reader.view().stored_member(booted.member_id).expect("a readable database");
-    let Some(own) = stored else { return Ok(()) };
+    let Some(own) = booted.listed_member().expect("a readable database") else { return Ok(()) };
     let has_other_name = !own.name.is_empty() && own.name != joiner.name;
     if has_other_name && own.peer_urls != joiner.peer_urls {
         return Err(format!("the data directory belongs to the member {}; a new member needs an empty one", own.name));

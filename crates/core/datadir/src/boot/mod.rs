@@ -27,9 +27,10 @@ use node::{
     Applier, Config, InitialLog, LogReader, LogWriter, Node, NodeInit, Now, Purger, RequestIds, SnapshotReceiver,
 };
 use proto::raftpb::HardState;
+use state::members::Member;
 use state::quota::Quota;
 use state::{State, StateOptions, StateReader};
-use wal::{MemberDir, SnapFiles, Wal};
+use wal::{LogStart, MemberDir, SnapFiles, Wal};
 
 pub use self::bootstrap::NewCluster;
 pub(crate) use self::bootstrap::{bootstrap_entries, find_own_member, initial_members};
@@ -162,13 +163,23 @@ pub struct BootedMember {
     pub fresh: bool,
     /// The members of the joined cluster, including this one. Messages can be sent to them before the log contains the
     /// membership.
-    pub remotes: Vec<state::members::Member>,
+    pub remotes: Vec<Member>,
     /// Receives databases from the leader.
     pub snapshot_receiver: SnapshotReceiver,
     /// The directories of the member.
     pub dir: MemberDir,
     /// Notes for the operator, in the order in which they occurred.
     pub notes: Vec<BootNote>,
+    /// This member as the log has added it, if the database does not have it yet.
+    only_in_log: Option<Member>,
+}
+
+impl BootedMember {
+    /// This member as its own files list it. A member that has just joined may not be in them yet.
+    pub fn listed_member(&self) -> Result<Option<Member>, BootError> {
+        let stored = self.reader.view().stored_member(self.member_id).map_err(BootError::State)?;
+        Ok(stored.or_else(|| self.only_in_log.clone()))
+    }
 }
 
 /// An observation that did not prevent the start.
@@ -255,6 +266,10 @@ fn assemble(
         found;
     let ids = Arc::new(RequestIds::new(member_id, now.unix_millis));
     let reader = state.reader();
+    let only_in_log = match reader.view().stored_member(member_id) {
+        Ok(None) => members_of_log(&LogStart::default(), &log.entries).into_iter().find(|it| it.id == member_id),
+        _ => None,
+    };
     let applied = initial_report(&state, log.index, log.term);
     let joined = options.join.filter(|_| fresh);
     let snap_files = SnapFiles::new(options.disk.clone(), &dir.snap());
@@ -325,6 +340,7 @@ fn assemble(
         snapshot_receiver,
         dir,
         notes,
+        only_in_log,
     })
 }
 

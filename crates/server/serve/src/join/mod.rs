@@ -23,7 +23,7 @@ pub(crate) mod waiting;
 
 use crate::{ConfigError, JoinError, ServeError};
 use config::Config;
-use datadir::boot::{BootError, BootedMember};
+use datadir::boot::BootedMember;
 use datadir::joining::Joiner;
 use futures_util::future::join_all;
 use peer::{Dialing, PeerClient, ReportRequest};
@@ -62,8 +62,7 @@ impl Join {
     /// Refuses to start a clone of a member. A cloned machine would use the original's ID, and vote a second time. A
     /// new name or address alone does not prove a clone, unless the original still answers at the old address.
     pub fn refuse_copy(&self, booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
-        let stored = booted.reader.view().stored_member(booted.member_id).map_err(BootError::State)?;
-        let Some(own) = stored.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
+        let Some(own) = booted.listed_member()?.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
             return Ok(());
         };
         let is_renamed = !own.name.is_empty() && own.name != self.joiner.name;
