@@ -56,13 +56,14 @@ def file_bytes(c: Cluster) -> int:
 
 
 def fill(c: Cluster, key: Callable[[int], str], megabytes: int) -> None:
-    """Stops at the quota. Only what is in the file counts for that, so the values don't run far ahead of it."""
-    number = 0
+    """Writes this much, or stops at the quota. Only what is in the file counts for that, so the values don't run far ahead of it.
+
+    The amount is counted here, because the size of a file lags behind the writes and differs between the members.
+    """
     with suppress(OSError):
-        while file_bytes(c) < megabytes * 1_000_000:
+        for number in range(megabytes * 1_000_000 // len(VALUE)):
             put(c, key(number), VALUE)
-            number += 1
-            eventually("the file grows", partial(lambda least: file_bytes(c) > least, (number - 4) * len(VALUE)))
+            eventually("the file grows", partial(lambda least: file_bytes(c) > least, (number - 3) * len(VALUE)))
 
 
 def on_slow_disk(c: Cluster, options: str = "") -> str:
@@ -309,7 +310,8 @@ def keys_fill_the_database(c: Cluster) -> None:
 @fault
 def database_nearly_full(c: Cluster) -> None:
     c.start(QUOTA, "--auto-compaction-retention=1h")
-    fill(c, lambda _: "/hot/state", 14)
+    # This is just above the 80 % at which doctor warns, so that each member's free pages fit below the quota.
+    fill(c, lambda _: "/hot/state", 13)
     c.follow(c.expect("space-low", "under /hot/"))
 
 
