@@ -105,7 +105,7 @@ impl Clients {
     }
 
     fn work(&self, machine: Machine) {
-        for turn in u64::from(machine).. {
+        for turn in u64::from(machine)..u64::MAX {
             std::thread::sleep(WRITE_INTERVAL);
             let quiet_until = self.shared.lock().quiet_until;
             std::thread::sleep(quiet_until.saturating_sub(self.began.elapsed()));

@@ -18,11 +18,10 @@ impl Simulation {
             .filter(|peer| *peer != member)
             .map(|peer| VersionReport {
                 member: self.hosts[peer].id,
-                server: Some(self.hosts[peer].version()).filter(|_| {
-                    self.hosts[peer].running.is_some()
-                        && self.network.passes(member, peer)
-                        && self.network.passes(peer, member)
-                }),
+                server: (self.hosts[peer].running.is_some()
+                    && self.network.passes(member, peer)
+                    && self.network.passes(peer, member))
+                .then(|| self.hosts[peer].version()),
             })
             .collect();
         self.handle(member, Event::Versions(reports));

@@ -40,11 +40,11 @@ impl Record {
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Option<Record> {
-        let mut rest = bytes;
+    fn decode(bytes: &[u8; RECORD_BYTES]) -> Option<Record> {
+        let mut rest = bytes.as_slice();
         let [index, term, revision, time] = std::array::from_fn(|_| rest.get_u64_le());
         let record = Record { index, term, revision: revision.cast_signed(), time: Time(time) };
-        (record.encode() == bytes).then_some(record)
+        (record.encode() == *bytes).then_some(record)
     }
 }
 
@@ -120,7 +120,7 @@ fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<Record>> {
     let mut bytes = vec![0; file.len()?.min(bytes_max as u64) as usize];
     file.read_exact_at(0, &mut bytes)?;
     let mut records: Vec<Record> = Vec::new();
-    for record in bytes.strip_prefix(MAGIC).unwrap_or_default().chunks_exact(RECORD_BYTES).map_while(Record::decode) {
+    for record in bytes.strip_prefix(MAGIC).unwrap_or_default().as_chunks().0.iter().map_while(Record::decode) {
         if records.last().is_none_or(|last| last.index < record.index && last.time <= record.time) {
             records.push(record);
         }

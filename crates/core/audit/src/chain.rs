@@ -107,7 +107,7 @@ pub(crate) fn from_its_beginning(text: &[u8]) -> Option<&[u8]> {
 pub(crate) fn hash_of(bytes: &[u8]) -> Hash {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     let mut hash = [0; DIGITS];
-    for (pair, byte) in hash.chunks_exact_mut(2).zip(digest(&SHA256, bytes).as_ref()) {
+    for (pair, byte) in hash.as_chunks_mut::<2>().0.iter_mut().zip(digest(&SHA256, bytes).as_ref()) {
         pair.copy_from_slice(&[HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
     }
     hash

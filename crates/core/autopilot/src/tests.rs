@@ -67,7 +67,7 @@ impl Cluster {
             report.syncs_us += self.sync_us.get(id).unwrap_or(&2000);
             report.handover_wait_ms = self.pilots.entry(*id).or_default().handover_wait(now).as_millis() as u64;
             report.status = self.pilots[id].status(1, *id, now).cloned();
-            reports.insert(*id, Some(report.clone()).filter(|_| !self.etcd.contains(id)));
+            reports.insert(*id, (!self.etcd.contains(id)).then(|| report.clone()));
             let matched = if self.behind.contains(id) { 0 } else { self.secs };
             if !self.unheard.contains(id) {
                 self.contacts.insert(*id, Contact { heard_at: Some(now), matched });

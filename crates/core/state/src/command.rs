@@ -313,7 +313,7 @@ mod tests {
     /// Arbitrary bytes are either decoded or refused, without a panic.
     #[test]
     fn any_bytes_can_be_offered() {
-        use rand::{Rng, SeedableRng};
+        use rand::{RngExt, SeedableRng};
         let mut rng = rand::rngs::StdRng::seed_from_u64(7);
         let put = pb::PutRequest { key: "key".into(), value: "value".into(), ..Default::default() };
         let header = pb::RequestHeader { id: 5, username: "u".into(), auth_revision: 3 };

@@ -80,6 +80,7 @@ impl Clients {
             cli::secrets::check_path(name, &path, cli::secrets::Secret::Key)?;
         }
         // The only error is that a provider is installed already.
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange, as docs/compatibility/README.md says")]
         drop(rustls::crypto::ring::default_provider().install_default());
         let inputs = Inputs { files: read_files(&variables), sends_checksums: false };
         let current = Mutex::new((inputs, client(&location, &variables, false)?));

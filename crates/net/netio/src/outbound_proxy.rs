@@ -176,7 +176,7 @@ impl ProxyEnvironment {
                     .to_owned(),
             );
         }
-        Ok(Some(proxy).filter(|_| !self.no_proxy.matches(host, port)))
+        Ok((!self.no_proxy.matches(host, port)).then_some(proxy))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use nonpoison::Mutex;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
 

@@ -22,7 +22,7 @@ impl AutopilotDriver {
         let mut comparison = Comparison::default();
         let mut own = OwnList::of(handle);
         let mut may_skip_turn = false;
-        for turn in 0.. {
+        for turn in 0..usize::MAX {
             tokio::time::sleep(if turn < FIRST_TURNS { FIRST_INTERVAL } else { INTERVAL }).await;
             let present = OwnList::of(handle);
             if !present.has_members_of(&own) {

@@ -149,7 +149,7 @@ impl AutopilotDriver {
                 // The call records when this member stops being new, which must happen before a later failure.
                 self.awaits_removal();
                 let is_requested =
-                    self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
+                    self.rounds_requested.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
                 if is_requested || self.options.wants_rounds() {
                     self.member.notify(Event::Autopilot(Box::new(self.inputs().await)));
                 }

@@ -7,7 +7,7 @@ use super::member::{Member, MemberAddress};
 use crate::BoxError;
 use proto::etcdserverpb::RangeRequest;
 use rand::rngs::SmallRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// One step of a run.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use super::{Report, count_keys, no_panic, put_keys};
 use crate::BoxError;
 use crate::workload;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::path::{Path, PathBuf};
 use testkit::server::ServerConfig;
 

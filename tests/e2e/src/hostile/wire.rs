@@ -6,7 +6,7 @@ use crate::{raw, workload};
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::PutRequest;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 use testkit::server::ServerConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

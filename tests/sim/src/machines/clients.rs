@@ -37,7 +37,7 @@ impl Tasks {
     /// Never ends. Each request is a task of its own, so that a member that hangs delays no other.
     pub async fn run_clients(self) {
         let leases = Rc::new(Leases::default());
-        for turn in 1_u64.. {
+        for turn in 1..u64::MAX {
             self.sleep(WRITE_INTERVAL).await;
             let Some(via) = self.any_voter() else { continue };
             let tasks = self.clone();

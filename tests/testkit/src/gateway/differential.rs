@@ -96,7 +96,7 @@ struct CallOutcome {
 }
 
 fn ask(address: &str, case: &Case) -> std::io::Result<CallOutcome> {
-    let body = Some(case.body.as_slice()).filter(|_| case.method != "GET");
+    let body = (case.method != "GET").then_some(case.body.as_slice());
     let mut exchange = Exchange::begin(address, case.method, &case.path, &[("Connection", "close")], body)?;
     exchange.set_timeout(TIMEOUT)?;
     let status = exchange.head()?;

@@ -19,6 +19,11 @@ const STAGING: &str = ".etcdctl-export";
 const MOUNT_LINK: &str = "..data";
 /// Far more than any cluster accepts. A larger file is there by mistake, and must not be read into memory.
 const FILE_BYTES_MAX: u64 = 64 << 20;
+/// By default a walk keeps each folder above its position open, and a key may have more parts than a process may open files.
+const OPEN_FOLDERS_MAX: usize = 32;
+
+/// One step of a walk.
+type Visited = std::result::Result<DirEntry, walkdir::Error>;
 
 pub fn read(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     let root = &root.canonicalize()?;
@@ -71,15 +76,12 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
 }
 
 /// The files and folders below the root that belong to keys, each folder before its content.
-fn entries(walk: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+fn entries(walk: WalkDir) -> impl Iterator<Item = Visited> {
     entries_except(walk, |path| path.file_name().is_some_and(names::is_ignored))
 }
 
-fn entries_except(
-    walk: WalkDir,
-    mut is_ignored: impl FnMut(&Path) -> bool,
-) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
-    let mut walk = walk.min_depth(1).into_iter();
+fn entries_except(walk: WalkDir, mut is_ignored: impl FnMut(&Path) -> bool) -> impl Iterator<Item = Visited> {
+    let mut walk = walk.min_depth(1).max_open(OPEN_FOLDERS_MAX).into_iter();
     std::iter::from_fn(move || {
         loop {
             match walk.next()? {

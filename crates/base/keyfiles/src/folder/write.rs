@@ -114,8 +114,9 @@ impl FolderWriter {
         let (mut folders, mut removed) = (Vec::new(), 0);
         for entry in entries(WalkDir::new(&self.root)) {
             let entry = entry.map_err(|error| walk_error(&self.root, &error))?;
-            let old = entry.metadata().map_err(|error| walk_error(&self.root, &error))?;
-            let new = self.staging.join(entry.path().strip_prefix(&self.root).expect("a walk stays below its root"));
+            let path = entry.path().strip_prefix(&self.root).expect("a walk stays below its root");
+            let old = entry.path().symlink_metadata().map_err(|error| Error::of_path(path, io_error_text(&error)))?;
+            let new = self.staging.join(path);
             let is_same = |found: Metadata| old.is_file() && found.is_file() && found.len() == old.len();
             let is_kept = new.metadata().is_ok_and(is_same) && fs::read(entry.path()).ok() == Some(fs::read(&new)?);
             match new.metadata() {

@@ -197,7 +197,7 @@ impl Writer {
     pub fn status(&self) -> Status {
         let Context { archive, health, written_bytes, .. } = &self.context;
         // A refused archive is not this cluster's, so its contents say nothing about this member.
-        let own = Some(archive).filter(|_| !health.is_refused());
+        let own = (!health.is_refused()).then_some(archive);
         let loss =
             archive.loss.as_ref().map(|loss| format!("the archive can't be restored to its end: {}", loss.cause));
         Status {

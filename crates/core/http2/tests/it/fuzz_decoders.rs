@@ -3,7 +3,7 @@
 
 use crate::targets;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const POST: [u8; 3] = [0x83, 0x84, 0x86];

@@ -6,7 +6,7 @@ use h2::client;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http2::{Config, Connection, Event};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::HashMap;
 use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};

@@ -3,7 +3,7 @@ use std::ops::RangeBounds;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use testkit::events::{Events, happened_if};
 
 use super::*;

@@ -124,6 +124,7 @@ impl Dropped {
 }
 
 #[cfg(test)]
+#[expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
 mod tests {
     use super::*;
     use crate::record::FieldLengths;

@@ -65,7 +65,8 @@ impl<'a> ValueSorter<'a> {
 
     /// Also returns the records if they have all fitted into memory.
     pub fn finish(mut self) -> Result<(Vec<KeyHistory<'a>>, HeldRecords)> {
-        let records = Some(self.sort_run()?).filter(|_| self.runs.len() == 1);
+        let sorted = self.sort_run()?;
+        let records = (self.runs.len() == 1).then_some(sorted);
         self.merge_runs()?;
         Ok((self.runs.into_iter().flatten().map(|candidate| candidate.entry).collect(), records.unwrap_or_default()))
     }
@@ -207,7 +208,7 @@ mod tests {
     use std::sync::Arc;
 
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::testing::*;

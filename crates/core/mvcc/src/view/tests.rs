@@ -3,7 +3,7 @@
 use disk::MemDisk;
 use rand::rngs::SmallRng;
 use rand::seq::index::sample;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::index::{KeyRange, Usage};

@@ -16,7 +16,7 @@ use prost::Message;
 use proto::etcdserverpb::RangeResponse;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use testkit::events::{Events, happened, happened_if};
 
 const PATH: &str = "/db";

@@ -10,7 +10,7 @@ use prost::Message;
 use proto::mvccpb::KeyValue;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 
 const FILES: [&str; 4] = [
     "etcd-3.4.23-1-written.db",

@@ -11,7 +11,7 @@ use disk::{Disk, MemDisk, Open};
 use mvcc::{EntryId, Options, Store, Usage, UsageQuery, UsageRows};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const ROUNDS: usize = 40;
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::{Instance, Status};
 use proto::mvccpb::KeyValue;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const STEP_MS: u64 = 50;
 const INTERVAL_MS: u64 = 2000;

@@ -7,7 +7,7 @@ use super::{Found, Name, Options, Question, address_record, below, host_name, is
 use crate::{Host, Instance, InstanceId};
 use hickory_proto::rr::rdata::{CNAME, SRV};
 use hickory_proto::rr::{RData, Record, RecordType};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

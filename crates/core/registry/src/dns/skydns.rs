@@ -282,7 +282,8 @@ impl Search<'_> {
                     records.push(entry.record(name, RData::PTR(PTR(target.clone()))))
                 }
                 (Target::Name(_) | Target::None, RecordType::TXT, text @ [_, ..]) => {
-                    records.push(entry.record(name, RData::TXT(TXT::from_bytes(text.chunks(255).collect()))));
+                    let text = TXT::try_new(text.chunks(255)).expect("invariant: an entry's text fits into a record");
+                    records.push(entry.record(name, RData::TXT(text)));
                 }
                 // It can't be an alias, so the name gets the records of the target.
                 (Target::Name(target), _, []) => {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::instance::tests::instance;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const NEAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
 const FAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)));

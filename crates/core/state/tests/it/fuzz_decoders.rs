@@ -11,7 +11,7 @@ use prost::Message;
 use proto::etcdserverpb as pb;
 use proto::{authpb, leasepb, mvccpb};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use state::Result;
 
 fn run(name: &str, iters: u64, make: impl Fn(&mut SmallRng) -> Vec<u8>, target: fn(&[u8]) -> Result<()>) {

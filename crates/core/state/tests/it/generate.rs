@@ -3,7 +3,7 @@
 use proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request};
 use proto::raftpb::ConfChange;
 use proto::{authpb, membershippb};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use state::members::{ChangeContext, Member};
 

@@ -7,7 +7,7 @@ use proto::errors::ClientError;
 use proto::etcdserverpb as pb;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use state::members::{ChangeContext, Member, UndecidedLearner, with_learner_limit};
 use state::quota::Quota;
 use state::{ApplyError, ResponseMode, State, StateOptions, Version};

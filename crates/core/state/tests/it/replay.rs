@@ -9,7 +9,7 @@ use proto::etcdserverpb::{self as pb, compare, request_op::Request};
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use proto::{authpb, membershippb};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use state::members::{ChangeContext, Member, Membership};
 use state::{ResponseMode, Version};
 use testkit::events::{Events, happened, happened_if};

@@ -3,8 +3,6 @@
 //! Differences to etcd: an invalid version in a header is answered with status 400, while etcd's handler panics and the
 //! connection ends; connections, request bodies and concurrent snapshots are limited.
 
-#![expect(clippy::result_large_err, reason = "there is at most one error response for each request")]
-
 mod body;
 mod connection_limiter;
 mod handlers;

@@ -174,7 +174,7 @@ impl Certificate {
             }
             ParsedExtension::KeyUsage(usage) => {
                 // An empty key usage has no effect.
-                self.can_sign_certs = Some(usage.key_cert_sign()).filter(|_| usage.flags != 0);
+                self.can_sign_certs = (usage.flags != 0).then(|| usage.key_cert_sign());
             }
             ParsedExtension::ExtendedKeyUsage(usage) => {
                 let (any, server, client) = (usage.any, usage.server_auth, usage.client_auth);

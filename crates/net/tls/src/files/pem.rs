@@ -69,7 +69,7 @@ fn decode_text(file: &[u8]) -> String {
         [0xfe, 0xff, ..] => u16::from_be_bytes,
         _ => return String::from_utf8_lossy(file).into_owned(),
     };
-    let units: Vec<u16> = file.chunks_exact(2).map(|pair| order([pair[0], pair[1]])).collect();
+    let units: Vec<u16> = file.as_chunks().0.iter().map(|pair| order(*pair)).collect();
     String::from_utf16_lossy(&units)
 }
 

@@ -6,7 +6,6 @@ pub(crate) mod rsa;
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{InvalidSignature, SignatureVerificationAlgorithm, alg_id};
 use rustls::{DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 
@@ -17,13 +16,14 @@ use ecdsa::ADDITIONAL_ALGORITHMS;
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// The cryptography provider for connections.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, as docs/compatibility/README.md says")]
 pub(crate) fn provider() -> CryptoProvider {
-    default_provider()
+    rustls::crypto::ring::default_provider()
 }
 
 /// All supported signature algorithms of certificates.
 fn algorithms() -> impl Iterator<Item = Algorithm> {
-    let ring_algorithms = default_provider().signature_verification_algorithms.all;
+    let ring_algorithms = provider().signature_verification_algorithms.all;
     ring_algorithms.iter().copied().chain(ADDITIONAL_ALGORITHMS.iter().map(|ecdsa| ecdsa as Algorithm))
 }
 
@@ -69,7 +69,7 @@ fn verification_error(key_algorithm: &[u8]) -> &'static str {
 
 /// The signature schemes that are accepted in handshakes, in the order of preference.
 pub(crate) fn schemes() -> Vec<SignatureScheme> {
-    let mut schemes = default_provider().signature_verification_algorithms.supported_schemes();
+    let mut schemes = provider().signature_verification_algorithms.supported_schemes();
     schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
     schemes
 }
@@ -81,7 +81,7 @@ fn algorithms_of_scheme(scheme: SignatureScheme, fixes_curve: bool) -> Vec<Algor
         SignatureScheme::ECDSA_NISTP384_SHA384 => (alg_id::ECDSA_SHA384, alg_id::ECDSA_P384),
         SignatureScheme::ECDSA_NISTP521_SHA512 => (alg_id::ECDSA_SHA512, alg_id::ECDSA_P521),
         _ => {
-            let ring_algorithms = default_provider().signature_verification_algorithms.mapping;
+            let ring_algorithms = provider().signature_verification_algorithms.mapping;
             let found = ring_algorithms.iter().find(|(known, _)| *known == scheme);
             return found.map(|(_, algorithms)| algorithms.to_vec()).unwrap_or_default();
         }

@@ -4,7 +4,7 @@ use super::Method;
 use super::pem::{self, Block};
 use crate::TokenOptionsError;
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
-use pkcs8::{ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef};
+use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef, SubjectPublicKeyInfoRef};
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature as sig;
@@ -208,12 +208,12 @@ fn curve_of(method: Method) -> ObjectIdentifier {
 }
 
 fn ec_private(method: Method, block: &Block) -> Option<Pair> {
-    let wrapped = PrivateKeyInfo::try_from(block.bytes.as_slice()).ok();
+    let wrapped = PrivateKeyInfoRef::try_from(block.bytes.as_slice()).ok();
     if wrapped.as_ref().is_some_and(|key| key.algorithm.oid != EC) {
         return None;
     }
     let outer_curve = wrapped.as_ref().and_then(|key| key.algorithm.parameters_oid().ok());
-    let inner = wrapped.as_ref().map_or(block.bytes.as_slice(), |key| key.private_key);
+    let inner = wrapped.as_ref().map_or(block.bytes.as_slice(), |key| key.private_key.as_bytes());
     let key = sec1::EcPrivateKey::try_from(inner).ok()?;
     let inner_curve = key.parameters.and_then(|parameters| parameters.named_curve());
     if outer_curve.or(inner_curve)? != curve_of(method) {
@@ -221,7 +221,7 @@ fn ec_private(method: Method, block: &Block) -> Option<Pair> {
     }
     if method == Method::Es512 {
         let signer = p521::ecdsa::SigningKey::from_slice(key.private_key).ok()?;
-        let public = p521::ecdsa::VerifyingKey::from(&signer).to_encoded_point(false).as_bytes().to_vec();
+        let public = p521::ecdsa::VerifyingKey::from(&signer).to_sec1_point(false).as_bytes().to_vec();
         return Some(Pair { public, signer: Signer::P521(Box::new(signer)) });
     }
     let algorithm = match method {

@@ -43,7 +43,7 @@ impl Join {
             let mut failures = 0;
             let mut current_since = None;
             let (began, mut vacancy) = (Instant::now(), Vacancy::default());
-            for turn in 1_usize.. {
+            for turn in 1..usize::MAX {
                 tokio::time::sleep(pause_after(failures)).await;
                 let leader = handle.shared.published.status.get().leader;
                 let is_due = turn.is_multiple_of(TURNS_PER_QUESTION);

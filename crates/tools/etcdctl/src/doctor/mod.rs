@@ -65,7 +65,7 @@ async fn examine(invocation: &Invocation, ctx: &Context) -> Result<Diagnosis, Ex
     if !matches!(ctx.printer.format, Format::Simple | Format::Json) {
         return Err(Exit::bad_feature("doctor supports the output formats simple and json"));
     }
-    let bundle = Some(invocation.flags.get(BUNDLE)).filter(|_| invocation.flags.is_given(BUNDLE));
+    let bundle = invocation.flags.is_given(BUNDLE).then(|| invocation.flags.get(BUNDLE));
     let survey = Survey::take(ctx, bundle.is_some()).await?;
     let mut diagnosis = diagnosis::diagnose(&survey.facts);
     for finding in &mut diagnosis.findings {

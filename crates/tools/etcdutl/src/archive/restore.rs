@@ -13,6 +13,7 @@ use ctl_common::offline::{
     self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
 use datadir::restore::{self, RestoreOptions, ToolError};
+use digest_io::IoWrapper;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use state::Version;
@@ -125,7 +126,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args(OLD_ID));
     }
     let raise = raise.counted_from(archive.oldest().time());
-    let raise_to = Some(archive.highest_revision().map_err(Exit::error)? + raise.by).filter(|_| raise.by > 0);
+    let highest_revision = archive.highest_revision().map_err(Exit::error)?;
+    let raise_to = (raise.by > 0).then_some(highest_revision + raise.by);
     let job = Job { archive: &archive, target, raise_to, has_old_id, release };
     let (rebuilt, path) = match &file {
         Some(file) => (job.to_snapshot_file(file)?, file),
@@ -241,7 +243,7 @@ impl Job<'_> {
 
 fn append_checksum(mut file: &File, database_bytes: u64) -> io::Result<()> {
     file.set_len(database_bytes)?;
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     io::copy(&mut io::BufReader::with_capacity(1 << 20, file.take(database_bytes)), &mut hash)?;
-    file.write_all(&hash.finalize())
+    file.write_all(&hash.0.finalize())
 }

@@ -9,6 +9,7 @@ use archive::Target;
 use cli::exit::Exit;
 use ctl_common::archive::progress::Copying;
 use datadir::restore::{self, RestoreOptions};
+use digest_io::IoWrapper;
 use sha2::{Digest, Sha256};
 
 use super::Failure;
@@ -60,10 +61,10 @@ fn remove_checksum(path: &Path) -> Result<(), Failure> {
     let file = File::options().read(true).write(true).open(path)?;
     let database_bytes = file.metadata()?.len().saturating_sub(CHECKSUM_BYTES);
     let (mut reader, mut hash, mut expected) =
-        (io::BufReader::with_capacity(1 << 20, &file), Sha256::new(), Vec::new());
+        (io::BufReader::with_capacity(1 << 20, &file), IoWrapper(Sha256::new()), Vec::new());
     io::copy(&mut reader.by_ref().take(database_bytes), &mut hash)?;
     reader.read_to_end(&mut expected)?;
-    if hash.finalize()[..] != expected {
+    if hash.0.finalize()[..] != expected {
         return Err("the checksum of the snapshot is wrong".into());
     }
     file.set_len(database_bytes)?;

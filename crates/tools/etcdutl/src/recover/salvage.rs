@@ -87,7 +87,8 @@ pub fn salvage_log(directory: &Directory, scratch: &Path) -> Result<(Summary, Re
     let state = State::open(state_options(&scratch.join("db"), identity.node_id, &LogStart::default()))?;
     let lost = [Bucket::Lease, Bucket::Auth, Bucket::AuthUsers, Bucket::AuthRoles];
     let incomplete_buckets = lost.map(|bucket| bucket.name().to_owned()).into();
-    let salvaged = Salvaged { lost_revisions: Vec::from([1..=i64::MAX]), incomplete_buckets, ..Salvaged::default() };
+    let all_revisions = 1..=i64::MAX;
+    let salvaged = Salvaged { lost_revisions: vec![all_revisions], incomplete_buckets, ..Salvaged::default() };
     let remains = Remains::read(&OverlayDisk, files.dir.wal())?;
     let (mut summary, replayed) = finish(files, identity, state, &remains, salvaged)?;
     summary.warnings.push("has lost its database, so only the writes in its log count".to_owned());

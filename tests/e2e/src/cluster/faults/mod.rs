@@ -13,7 +13,7 @@ use self::net::Loss;
 use super::client::MemberClient;
 use super::load::{Burst, Shared, burst};
 use crate::BoxError;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::{Duration, Instant};
 

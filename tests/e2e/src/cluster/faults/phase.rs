@@ -9,7 +9,7 @@ use crate::cluster::load::{self, Shared, Tasks, watcher};
 use crate::cluster::{RECOVERY, keep_logs};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
 

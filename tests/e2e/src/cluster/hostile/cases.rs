@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use proto::raftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot, SnapshotMetadata};
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 
 /// The state of the member that receives the requests.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use crate::BoxError;
 use prost::Message as _;
 use proto::raftpb::{Entry, Message, MessageType};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

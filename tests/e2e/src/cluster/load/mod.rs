@@ -13,7 +13,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, compare};
 use proto::mvccpb::KeyValue;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -289,7 +289,7 @@ pub async fn burst(members: Vec<MemberClient>, shared: &Shared, burst: Burst) ->
         writers.spawn(async move {
             let take = |left: u64| left.checked_sub(1);
             let padding = " ".repeat(burst.bytes);
-            while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+            while left.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
                 let value = shared.value();
                 let key = format!("bulk/{}", burst.keys.map_or(value, |keys| value % keys));
                 let stored = format!("{}{padding}", encode(value));

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;

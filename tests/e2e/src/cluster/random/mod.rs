@@ -16,7 +16,7 @@ use client::methods;
 use contents::Contents;
 use members::{RandomCluster, limited};
 use proto::etcdserverpb::{HashRequest, StatusRequest};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;

@@ -2,7 +2,7 @@
 
 use super::text::{Field, bytes, list, number, object, pick};
 use super::{Case, Comparison};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 const KEYS: [&[u8]; 7] = [b"a", b"b", b"c", b"d/1", b"d/2", b"\xff\xfe<>", b""];

@@ -1,6 +1,6 @@
 //! JSON text of requests, in different but equivalent forms.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// A field: its name, its alternative name, and its value.

@@ -3,7 +3,7 @@
 use std::ops::{Bound, ControlFlow};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::index::{Change, Index, KeyRange};

@@ -1,5 +1,7 @@
 //! Damage in a known leaf, and exactly what a salvage, a start and a sweep make of it.
 
+#![expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
+
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use cli::{TypedFlag, Values};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::archive::{TargetFlags, counted, scratch};
 use ctl_common::offline;
+use digest_io::IoWrapper;
 use disk::{File, Open};
 use mvcc::{Bucket, Image};
 use proto::etcdserverpb::Member;
@@ -173,9 +174,9 @@ impl Contents {
 
 impl Snapshot {
     fn new(file: Arc<dyn File>, database_bytes: u64) -> io::Result<Snapshot> {
-        let mut hash = Sha256::new();
+        let mut hash = IoWrapper(Sha256::new());
         io::copy(&mut first_bytes(file.as_ref(), database_bytes), &mut hash)?;
-        Ok(Snapshot { file, database_bytes, checksum: hash.finalize().to_vec() })
+        Ok(Snapshot { file, database_bytes, checksum: hash.0.finalize().to_vec() })
     }
 
     pub fn length(&self) -> u64 {

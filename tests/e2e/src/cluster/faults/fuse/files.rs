@@ -100,12 +100,12 @@ impl Files {
         Ok(())
     }
 
-    pub(super) fn allocate(&self, inode: INodeNo, offset: u64, length: u64, mode: i32) -> io::Result<()> {
+    pub(super) fn allocate(&self, inode: INodeNo, offset: u64, length: u64, mode: FallocateFlags) -> io::Result<()> {
         let file = self.table().file(inode)?;
-        // 1 is FALLOC_FL_KEEP_SIZE, which needs no action, since this disk has enough space.
         match mode {
-            0 => file.allocate(offset + length),
-            1 => Ok(()),
+            _ if mode.is_empty() => file.allocate(offset + length),
+            // This needs no action, since the disk has enough space.
+            FallocateFlags::FALLOC_FL_KEEP_SIZE => Ok(()),
             _ => Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP)),
         }
     }

@@ -9,7 +9,7 @@ use disk::{Disk, Open};
 use files::{answer, errno};
 use fuser::*;
 use std::ffi::OsStr;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// How long the kernel may cache a response. Only the kernel changes files, so any time would be correct.
 const CACHE_TIME: Duration = Duration::from_secs(1);
@@ -33,29 +33,30 @@ impl Filesystem for Files {
         &self,
         _: &Request,
         inode: INodeNo,
-        _mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        changes: SetAttr,
         _handle: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
+        _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let cut = size.map_or(Ok(()), |size| self.truncate(inode, size));
+        let cut = changes.size.map_or(Ok(()), |size| self.truncate(inode, size));
         match cut.and_then(|()| self.attributes(inode)) {
             Ok(found) => reply.attr(&CACHE_TIME, &found),
             Err(error) => reply.error(errno(&error)),
         }
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _umask: u32, reply: ReplyEntry) {
-        match self.child(parent, name).and_then(|path| self.make_dir(&path, mode)) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        match self.child(parent, name).and_then(|path| self.make_dir(&path, u32::from(mode.bits()))) {
             Ok(made) => reply.entry(&CACHE_TIME, &made, Generation(0)),
             Err(error) => reply.error(errno(&error)),
         }
@@ -82,6 +83,7 @@ impl Filesystem for Files {
         new_parent: INodeNo,
         new_name: &OsStr,
         _flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let renamed = self.child(parent, name).and_then(|from| {
@@ -93,7 +95,7 @@ impl Filesystem for Files {
         answer(reply, renamed);
     }
 
-    fn open(&self, _: &Request, inode: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, inode: INodeNo, _: OpenFlags, _kill_suid_gid: bool, reply: ReplyOpen) {
         let path = self.table().path(inode);
         match path.and_then(|path| self.open_file(&path, Open::Write)) {
             Ok(number) => reply.opened(FileHandle(number), FopenFlags::empty()),
@@ -106,13 +108,16 @@ impl Filesystem for Files {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _umask: u32,
-        _flags: i32,
+        mode: Mode,
+        _umask: Mode,
+        _flags: OpenFlags,
+        _kill_suid_gid: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let made = self.child(parent, name).and_then(|path| {
-            let number = self.open_file(&path, Open::Create { mode: mode & 0o777 })?;
+            let number = self.open_file(&path, Open::Create { mode: u32::from(mode.bits()) & 0o777 })?;
             Ok((number, self.attributes_of(&path)?))
         });
         match made {
@@ -234,7 +239,7 @@ impl Filesystem for Files {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         answer(reply, self.allocate(inode, offset, length, mode));

@@ -8,7 +8,7 @@ use crate::v2::tree::{ask, index};
 use nonpoison::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
