@@ -14,7 +14,6 @@
 #include <linux/seccomp.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,22 +25,22 @@
 #include <unistd.h>
 
 // More than a member has syncs at a time.
-enum { THREADS = 8 };
+constexpr int THREADS = 8;
 // A pause notices within this time that FILE was removed.
-static const double STEP_MILLIS = 10;
+constexpr double STEP_MILLIS = 10;
 
 static const char *pause_file;
 static const char *path_part;
 static int listener;
 
-static double now_millis(void) {
+static double now_millis() {
   struct timespec now;
   clock_gettime(CLOCK_MONOTONIC, &now);
   return 1e3 * now.tv_sec + now.tv_nsec / 1e6;
 }
 
-static double read_pause_millis(void) {
-  char text[32] = {0};
+static double read_pause_millis() {
+  char text[32] = {};
   int file = open(pause_file, O_RDONLY);
   if (file < 0) return 0;
   ssize_t length = read(file, text, sizeof text - 1);
@@ -51,12 +50,12 @@ static double read_pause_millis(void) {
 
 static bool is_selected(const struct seccomp_notif *call) {
   if (!path_part) return true;
-  char link[64], path[PATH_MAX] = {0};
+  char link[64], path[PATH_MAX] = {};
   snprintf(link, sizeof link, "/proc/%u/fd/%d", call->pid, (int)call->data.args[0]);
   return readlink(link, path, sizeof path - 1) > 0 && strstr(path, path_part);
 }
 
-static void count_pause(void) {
+static void count_pause() {
   char path[PATH_MAX];
   snprintf(path, sizeof path, "%s.delayed", pause_file);
   int file = open(path, O_WRONLY | O_APPEND | O_CREAT, 0644);
@@ -70,9 +69,9 @@ static void pause_for(double millis) {
   while ((left = end - now_millis()) > 0 && access(pause_file, F_OK) == 0) usleep(1e3 * (left < STEP_MILLIS ? left : STEP_MILLIS));
 }
 
-static void *delay_calls(void *unused) {
+static void *delay_calls(void *) {
   for (;;) {
-    struct seccomp_notif call = {0};
+    struct seccomp_notif call = {};
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0) {
       // ENOENT means that the caller was interrupted.
       if (errno == ENOENT || errno == EINTR) continue;
@@ -83,10 +82,9 @@ static void *delay_calls(void *unused) {
     struct seccomp_notif_resp response = {.id = call.id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response) < 0 && errno != ENOENT) err(1, "continuing a call");
   }
-  return unused;
 }
 
-static int install_filter(void) {
+static int install_filter() {
   struct sock_filter filter[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
       BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_fdatasync, 2, 0),
@@ -107,16 +105,16 @@ static void supervise(pid_t parent) {
   if (getppid() != parent) exit(0);
   pthread_t thread;
   for (int started = 1; started < THREADS; started++) {
-    if ((errno = pthread_create(&thread, NULL, delay_calls, NULL))) err(1, "starting a thread");
+    if ((errno = pthread_create(&thread, nullptr, delay_calls, nullptr))) err(1, "starting a thread");
   }
-  delay_calls(NULL);
+  delay_calls(nullptr);
 }
 
 int main(int count, char **words) {
   int program = count > 2 && strcmp(words[2], "--only") == 0 ? 4 : 2;
   if (count <= program) errx(2, "usage: slow-disk FILE [--only TEXT] PROGRAM [ARGUMENT...]");
   pause_file = words[1];
-  path_part = program == 4 ? words[3] : NULL;
+  path_part = program == 4 ? words[3] : nullptr;
   if ((listener = install_filter()) < 0) err(1, "seccomp");
   pid_t parent = getpid(), child = fork();
   if (child < 0) err(1, "fork");

@@ -6,9 +6,9 @@
 #include <time.h>
 #include <unistd.h>
 
-static long offset_millis(void) {
+static long offset_millis() {
   const char *path = getenv("WRONG_CLOCK_FILE");
-  char text[32] = {0};
+  char text[32] = {};
   int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
   if (file < 0) return 0;
   ssize_t length = read(file, text, sizeof text - 1);
