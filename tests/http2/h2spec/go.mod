@@ -1,7 +1,7 @@
 // Pins the dependencies of h2spec, whose release has no go.mod.
 module h2spec
 
-go 1.26.0
+go 1.27
 
 tool github.com/summerwind/h2spec/cmd/h2spec
 

@@ -1,6 +1,6 @@
 module quorate.test/references/benchmark
 
-go 1.26.0
+go 1.27
 
 tool go.etcd.io/etcd/v3/tools/benchmark
 

@@ -1,6 +1,6 @@
 module quorate.test/references/etcdctl-3.5.0
 
-go 1.26.0
+go 1.27
 
 tool go.etcd.io/etcd/etcdctl/v3
 

@@ -1,4 +1,4 @@
 // The robustness tests don't use this module, which their own requires, and which was never published.
 module go.etcd.io/etcd/cache/v3
 
-go 1.26.0
+go 1.27
