@@ -21,10 +21,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
-T = TypeVar("T")
-C = TypeVar("C", bound="Cluster")
 Word = str | int | Path
 TIMEOUT_SECS = 120
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
@@ -73,7 +71,7 @@ def _reference(text: str) -> tuple[str, Path]:
     return version, _programs(folder)
 
 
-def eventually(
+def eventually[T](
     what: str, probe: Callable[[], T | None], timeout_secs: float = TIMEOUT_SECS, tolerated: tuple[type[Exception], ...] = ()
 ) -> T:
     """Repeats `probe` until it returns a true value, and returns that. The `tolerated` exceptions count as a false value."""
@@ -90,7 +88,7 @@ def eventually(
         pause_secs = min(1.5 * pause_secs, 0.2)
 
 
-def retry(what: str, probe: Callable[[], T | None]) -> T:
+def retry[T](what: str, probe: Callable[[], T | None]) -> T:
     """Like `eventually`, but it also repeats a command or a call that fails."""
     return eventually(what, probe, tolerated=(Failed, *NETWORK_ERRORS))
 
@@ -113,7 +111,9 @@ def attempt(
 ) -> subprocess.CompletedProcess[str]:
     """Runs a command that may fail, with `text` as its input."""
     command = list(map(str, words))
-    return subprocess.run(command, input=text, capture_output=True, encoding="utf-8", env=variables, cwd=cwd, timeout=timeout_secs)
+    return subprocess.run(
+        command, input=text, capture_output=True, encoding="utf-8", env=variables, cwd=cwd, timeout=timeout_secs, check=False
+    )
 
 
 def output(done: subprocess.CompletedProcess[str], status: int = 0) -> str:
@@ -129,7 +129,7 @@ def firewall(*words: Word) -> None:
 
 def compile_fault_tool(name: str, folder: Path, *flags: str) -> Path:
     """Compiles tests/faults/NAME.c into the folder. Its header describes its use."""
-    output(attempt("cc", "-Wall", "-Wextra", "-Werror", "-pthread", *flags, "-o", folder / name, FAULT_TOOLS / f"{name}.c"))
+    output(attempt("cc", "-std=gnu23", "-Wall", "-Wextra", "-Werror", "-pthread", *flags, "-o", folder / name, FAULT_TOOLS / f"{name}.c"))
     return folder / name
 
 
@@ -158,7 +158,7 @@ def peak_memory(pid: int) -> int:
 class Server:
     """A member of Quorate or etcd on 127.0.0.1. It runs in `directory`, with the data directory NAME and the log NAME.log."""
 
-    running: ClassVar[list["Server"]] = []
+    running: ClassVar[list[Server]] = []
     # Scenarios in other threads go on after an interruption, and must not leave a server behind.
     may_start: ClassVar[bool] = True
 
@@ -210,7 +210,7 @@ class Server:
             if not self.logged(pattern):
                 raise Failed(f"{self.name} has not logged {pattern}:\n{self.log.read_text()[-3000:]}")
 
-    def ready(self) -> "Server":
+    def ready(self) -> Server:
         self.await_line("ready to serve client requests")
         return self
 
@@ -326,7 +326,7 @@ class Cluster(ExitStack):
         return output(self.attempt(*self.command(*words, at=at), text=text), status)
 
 
-def play_all(scenarios: Sequence[tuple[str, Callable[[C], object], C]], at_once: int) -> list[bool]:
+def play_all[C: Cluster](scenarios: Sequence[tuple[str, Callable[[C], object], C]], at_once: int) -> list[bool]:
     """Runs each named scenario on its cluster, prints a line for each, and returns which have passed."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     pool = ThreadPoolExecutor(at_once)
@@ -339,13 +339,13 @@ def play_all(scenarios: Sequence[tuple[str, Callable[[C], object], C]], at_once:
         pool.shutdown(wait=False, cancel_futures=True)
 
 
-def _play(name: str, scenario: Callable[[C], object], cluster: C) -> bool:
+def _play[C: Cluster](name: str, scenario: Callable[[C], object], cluster: C) -> bool:
     cluster.folder.mkdir()
     began = time.monotonic()
     try:
         with cluster:
             scenario(cluster)
-    except Exception:
+    except Exception:  # noqa: BLE001 Any exception fails the scenario.
         logs = "".join(f"== {log.name}\n{log.read_text(errors='replace')[-1000:]}" for log in sorted(cluster.folder.glob("*.log")))
         print(f"{logs}FAILED {name}: {traceback.format_exc()}", flush=True)
         return False

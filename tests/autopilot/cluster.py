@@ -1,5 +1,6 @@
 """Members that find each other with --join, and a writer that checks what they have acknowledged."""
 
+import itertools
 import json
 import threading
 import time
@@ -120,4 +121,4 @@ class Cluster(harness.Cluster):
             for thread in threads:
                 thread.join()
         expect(keys - {pair["key"] for pair in self.read("get", "--prefix", "/load/")["kvs"]}, set())
-        self.measured(f"{len(keys)} writes, longest pause", max(b - a for a, b in zip(times, times[1:])), pause_secs_max)
+        self.measured(f"{len(keys)} writes, longest pause", max(b - a for a, b in itertools.pairwise(times)), pause_secs_max)

@@ -21,7 +21,7 @@ TLS_FLAG = "--set=tls.client.enabled=true,tls.peer.enabled=true"
 def run(*words: Word, stdin: str = "", variables: Mapping[str, str] | None = None) -> str:
     """The output of a command that must succeed."""
     command = list(map(str, words))
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, env=variables, cwd=ROOT, timeout=900)
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True, env=variables, cwd=ROOT, timeout=900, check=False)
     if done.returncode != 0:
         raise Failed(f"{' '.join(command)}:\n{done.stdout[-2000:]}{done.stderr[-3000:]}")
     return done.stdout
@@ -29,7 +29,7 @@ def run(*words: Word, stdin: str = "", variables: Mapping[str, str] | None = Non
 
 def refused(reason: str, *words: Word, stdin: str = "") -> None:
     """The command must fail and print this reason."""
-    done = subprocess.run(list(map(str, words)), input=stdin, capture_output=True, text=True, timeout=900)
+    done = subprocess.run(list(map(str, words)), input=stdin, capture_output=True, text=True, timeout=900, check=False)
     if done.returncode == 0 or reason not in done.stderr:
         raise Failed(f"{words} was not refused with {reason!r}: exit code {done.returncode}, {done.stderr}")
 

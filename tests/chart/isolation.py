@@ -100,7 +100,7 @@ def _restart_in_cgroups(parents: list[Path]) -> int:
     try:
         for group in groups:
             _create(group)
-        return subprocess.run(command + _restart_command(), preexec_fn=join).returncode
+        return subprocess.run(command + _restart_command(), preexec_fn=join, check=False).returncode
     finally:
         eventually("the cgroups are empty", lambda: all(map(_remove, groups)), tolerated=(OSError,))
 

@@ -173,7 +173,7 @@ class Node:
 def import_image(tags: list[str], programs: list[Path], command: list[str]) -> None:
     """Gives containerd an image with nothing but these programs and the libraries that they need."""
     # `ldd` fails for a static program, and then names no library.
-    linked = subprocess.run(["ldd", *programs], capture_output=True, text=True).stdout
+    linked = subprocess.run(["ldd", *programs], capture_output=True, text=True, check=False).stdout
     with tempfile.TemporaryDirectory(dir=STATE) as name:
         folder = Path(name)
         with tarfile.open(folder / "layer", "w", dereference=True) as layer:

@@ -17,7 +17,7 @@ CLIENTS = 6
 # What gRPC itself reports if a connection breaks. A member never sends these texts.
 BROKEN_CONNECTION = re.compile(r"code = Unavailable desc = (error reading from server|transport is closing|connection error|write tcp)")
 # The log also has the errors of the controllers' requests, and those that the API server hides by a retry.
-MEMBER_ERROR = re.compile(r"^.*(?:request timed out|leader changed|no leader|proposal dropped).*$", re.M)
+MEMBER_ERROR = re.compile(r"^.*(?:request timed out|leader changed|no leader|proposal dropped).*$", re.MULTILINE)
 
 
 class Client(threading.Thread):

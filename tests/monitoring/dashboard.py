@@ -138,5 +138,5 @@ def check_states(promtool, directory):
         tests.append({"interval": "1m", "input_series": series, "promql_expr_test": [{"expr": expression, "exp_samples": samples}]})
     path = pathlib.Path(directory) / "states.json"
     path.write_text(json.dumps({"tests": tests}))
-    done = subprocess.run([promtool, "test", "rules", path], capture_output=True, text=True)
+    done = subprocess.run([promtool, "test", "rules", path], capture_output=True, text=True, check=False)
     check(done.returncode == 0, done.stdout + done.stderr)

@@ -37,9 +37,10 @@ class Prometheus:
         path = pathlib.Path(directory) / "prometheus.yml"
         path.write_text(config)
         self.log = pathlib.Path(directory) / "prometheus.log"
-        self.process = subprocess.Popen(
-            [f"{programs}/prometheus", f"--config.file={path}", f"--storage.tsdb.path={directory}/series",
-             f"--web.listen-address=127.0.0.1:{port}", "--log.level=warn"], stdout=open(self.log, "wb"), stderr=subprocess.STDOUT)
+        with self.log.open("wb") as log:
+            self.process = subprocess.Popen(
+                [f"{programs}/prometheus", f"--config.file={path}", f"--storage.tsdb.path={directory}/series",
+                 f"--web.listen-address=127.0.0.1:{port}", "--log.level=warn"], stdout=log, stderr=subprocess.STDOUT)
         eventually("Prometheus is ready", lambda: self.reaches("/-/ready"))
 
     def reaches(self, path):

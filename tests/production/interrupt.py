@@ -28,6 +28,7 @@ with contextlib.suppress(BrokenPipeError), subprocess.Popen(sys.argv[1:], stdin=
         arguments = b"".join(source.readline() for _ in range(int(count)))
         if ("check" if b"--check" in arguments else name) == operation:
             operation = ""
-            subprocess.run(["bash", "-c", os.environ["INTERRUPT_WITH"]], env=variables, stdin=subprocess.DEVNULL, stdout=sys.stderr)
+            interruption = ["bash", "-c", os.environ["INTERRUPT_WITH"]]
+            subprocess.run(interruption, env=variables, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
         ssh.stdin.write(head + arguments + source.read(int(length)))
         ssh.stdin.flush()

@@ -1,5 +1,6 @@
 """Debian machines with systemd and sshd on one bridge, and the shell of their operator. The caller must be in namespaces of its own."""
 
+import itertools
 import os
 import re
 import shlex
@@ -66,7 +67,7 @@ class Machines(ExitStack):
         path = f"{folder}/bin:{ours}:{os.environ['PATH']}"
         self.variables = {"PATH": path, "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
         self.unread = blocks_by_heading("docs/production.md", "sh") | blocks_by_heading("docs/restore.md", "sh operator")
-        for block in sum(self.unread.values(), []):
+        for block in itertools.chain(*self.unread.values()):
             check(not re.search(r"\b(for|until|while|sed|export)\b|\(\)", block), f"the page has a script: {block}")
 
     def prepare(self) -> None:

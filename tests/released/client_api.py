@@ -116,7 +116,7 @@ class Writer:
     def __init__(self, crate: Crate, known: dict[str, str]) -> None:
         self.crate, self.known = crate, known
 
-    def knowing(self, more: dict[str, str]) -> "Writer":
+    def knowing(self, more: dict[str, str]) -> Writer:
         return Writer(self.crate, self.known | more)
 
     def name(self, name: str) -> str:

@@ -24,7 +24,7 @@ def written(w: World, name: str, text: str) -> Path:
     return w.folder / name
 
 
-def coredns(w: World, member: Server, zone: str, program: Path = CACHE / "coredns/bin/coredns") -> tuple[int, "Popen[str]"]:
+def coredns(w: World, member: Server, zone: str, program: Path = CACHE / "coredns/bin/coredns") -> tuple[int, Popen[str]]:
     """Returns its port and its process."""
     config = written(w, "Corefile", f"{zone}:{w.other_port(0)} {{\n bind 127.0.0.1\n etcd {{\n  endpoint {member.client}\n }}\n}}\n")
     return w.other_port(0), w.spawn(program, "-conf", config)

@@ -120,9 +120,9 @@ class World(Cluster):
         self.callback(mock.close)
         return mock
 
-    def spawn(self, *words: Word, is_piped: bool = False) -> "subprocess.Popen[str]":
+    def spawn(self, *words: Word, is_piped: bool = False) -> subprocess.Popen[str]:
         """Unless it is piped, its output goes to PROGRAM.log."""
-        log = self.enter_context(open(self.folder / f"{Path(str(words[0])).name}.log", "a"))
+        log = self.enter_context((self.folder / f"{Path(str(words[0])).name}.log").open("a"))
         stdin, stdout = (subprocess.PIPE, subprocess.PIPE) if is_piped else (subprocess.DEVNULL, log.fileno())
         process = subprocess.Popen(list(map(str, words)), stdin=stdin, stdout=stdout, stderr=log, text=True, cwd=self.folder)
         self.callback(process.wait)

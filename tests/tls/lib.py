@@ -19,8 +19,10 @@ class Authority:
         self.dir = pathlib.Path(directory)
         self.dir.mkdir(parents=True, exist_ok=True)
         self.name = name
+        # Python refuses a CA that does not name the uses of its key.
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout",
-            self.file(f"{name}.key"), "-out", self.file(f"{name}.pem"), "-days", "30", "-subj", f"/CN={name}")
+            self.file(f"{name}.key"), "-out", self.file(f"{name}.pem"), "-days", "30", "-subj", f"/CN={name}",
+            "-addext", "keyUsage=critical,keyCertSign,cRLSign")
         self.revoked = []
 
     def file(self, name):
