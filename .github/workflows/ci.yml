@@ -21,7 +21,7 @@ jobs:
     # The suites need Debian and root, and they make namespaces and mounts. With cgroups v2, a container's own cgroup can't have children
     # with memory limits, so it must see those of the host.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --cgroupns=host --init --shm-size 6g
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
@@ -30,14 +30,15 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
-          node-version: "20"
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
+      - run: .github/toolchains
       - run: .ci/run ${{ inputs.arguments }}
         env:
           # Only the long forms use it.
