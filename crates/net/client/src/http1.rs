@@ -98,7 +98,8 @@ async fn exchange(
 pub async fn page(endpoint: &str, path: &str, tls: Option<&Connector>) -> Result<Response<Bytes>, Fault> {
     let url = Url::endpoint(endpoint, tls.is_some()).map_err(Fault::unsent)?;
     let host = if url.socket_path().is_some() { "localhost" } else { &url.authority };
-    let request = Request::get(path).header(http::header::HOST, host).body(Full::default()).map_err(Fault::unsent)?;
+    let request =
+        Request::get(path).header(http::header::HOST, host.as_bytes()).body(Full::default()).map_err(Fault::unsent)?;
     let (head, response) = send(&url, tls, request).await?.into_parts();
     Ok(Response::from_parts(head, body(response).await?))
 }

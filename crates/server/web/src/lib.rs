@@ -320,7 +320,8 @@ fn no_content() -> Response<Body> {
 }
 
 fn redirect(status: StatusCode, location: &str) -> Response<Body> {
-    let response = Response::builder().status(status).header(header::LOCATION, location);
+    // As text, a header may have only ASCII, but a query may have any characters.
+    let response = Response::builder().status(status).header(header::LOCATION, location.as_bytes());
     response.body(Body::empty()).unwrap_or_else(|_invalid_location| not_found())
 }
 

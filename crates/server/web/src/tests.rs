@@ -247,4 +247,6 @@ fn paths_are_unescaped_and_cleaned() {
         let (status, headers, _) = send(client(FakeStatus::default()), "GET", unclean, &[]);
         assert_eq!((status, headers.get("location")), (301, Some("/health?serializable=true")), "{unclean}");
     }
+    let (status, headers, _) = send(client(FakeStatus::default()), "GET", "//health?exclude=größe", &[]);
+    assert_eq!((status, headers.0["location"].as_bytes()), (301, "/health?exclude=größe".as_bytes()));
 }

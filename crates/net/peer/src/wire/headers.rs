@@ -32,8 +32,8 @@ pub(crate) fn sender_headers(identity: &Identity) -> HeaderMap {
     headers.insert(SERVER_VERSION, version(identity.version));
     headers.insert(MIN_CLUSTER, version(MIN_CLUSTER_VERSION));
     headers.insert(CLUSTER_ID, id(identity.cluster));
-    // Peer URLs are valid header values, because they were validated when they were set.
-    if let Ok(urls) = HeaderValue::from_str(&identity.peer_urls.join(",")) {
+    // Peer URLs are valid header values, because they were validated when they were set. They need not be ASCII.
+    if let Ok(urls) = HeaderValue::from_bytes(identity.peer_urls.join(",").as_bytes()) {
         headers.insert(PEER_URLS, urls);
     }
     headers
@@ -168,5 +168,8 @@ mod tests {
             ("ab".into(), "cd".into(), "3.7.1".into())
         );
         assert_eq!((text(MIN_CLUSTER), text(PEER_URLS)), ("3.0.0".into(), "http://a:1,http://b:1".into()));
+        let socket = "unix:///srv/größe/peer";
+        let headers = sender_headers(&Identity { peer_urls: vec![socket.to_owned()], ..identity });
+        assert_eq!(headers[PEER_URLS].as_bytes(), socket.as_bytes());
     }
 }

@@ -226,7 +226,8 @@ fn build_request(
     headers: HeaderMap,
     body: RequestBody,
 ) -> Result<Request<RequestBody>, http::Error> {
-    let mut request = Request::builder().method(method).uri(url.target(path)).header(HOST, url.host()).body(body)?;
+    let mut request =
+        Request::builder().method(method).uri(url.target(path)).header(HOST, url.host().as_bytes()).body(body)?;
     request.headers_mut().extend(headers);
     Ok(request)
 }

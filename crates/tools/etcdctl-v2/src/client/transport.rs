@@ -115,7 +115,8 @@ impl Transport {
             return Err(Fault::unsent(format!("unsupported protocol scheme {scheme}")));
         }
         let host = if endpoint.socket_path().is_some() { "localhost" } else { &endpoint.authority };
-        let mut built = http::Request::builder().method(&request.method).uri(target).header(header::HOST, host);
+        let mut built =
+            http::Request::builder().method(&request.method).uri(target).header(header::HOST, host.as_bytes());
         if let Some(kind) = request.content_type {
             built = built.header(header::CONTENT_TYPE, kind);
         }
