@@ -25,7 +25,12 @@ impl SlowDisk {
         fs::create_dir(directory)?;
         fs::write(directory.join("slow-disk.c"), SLOW_DISK)?;
         fs::write(directory.join("pause.delayed"), "")?;
-        output("cc", Command::new("cc").args(["-pthread", "-o", "slow-disk", "slow-disk.c"]).current_dir(directory))?;
+        output(
+            "cc",
+            Command::new("cc")
+                .args(["-std=gnu23", "-pthread", "-o", "slow-disk", "slow-disk.c"])
+                .current_dir(directory),
+        )?;
         Ok(SlowDisk { directory: directory.to_owned() })
     }
 

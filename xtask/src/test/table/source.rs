@@ -109,7 +109,7 @@ pub fn source() -> Vec<Suite> {
             .needs(&[Program("shellcheck")])
             .short(
                 Background,
-                "shellcheck .ci/run xtask/src/test/*.sh crates/tools/etcdutl/src/setup/{install.sh,machines/agent.sh} \\
+                "shellcheck .ci/run .github/toolchains xtask/src/test/*.sh crates/tools/etcdutl/src/setup/{install.sh,machines/agent.sh} \\
                  tests/{cargo-test,clippy,environment,install,python-lint,user-features,harness.sh,console/install} \\
                  tests/{arm64,fuzz,sanitizer}/run tests/packages/{publish,replace-units} tests/{kubernetes/upstream,robustness}/build \\
                  tests/faults/firewall \\
