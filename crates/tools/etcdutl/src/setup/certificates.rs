@@ -97,9 +97,14 @@ pub struct Ca {
     issuer: Issuer<'static, KeyPair>,
 }
 
+/// A new private key. The library's default curve is P-384, whose handshakes cost several times as much.
+pub fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 impl Ca {
     pub fn create(files: &Files, pair: &Pair, name: &str, now: UnixTime) -> Result<(), Exit> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         pair.store(files, &ca_params(name, now)?.self_signed(&key)?, &key)
     }
 

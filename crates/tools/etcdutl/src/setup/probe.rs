@@ -5,11 +5,10 @@ use std::time::Duration;
 use cli::exit::Exit;
 use futures_util::future::join_all;
 use gotext::Url;
-use rcgen::KeyPair;
 use tls::{Certificate, Connector, Purpose, RefusedCertificate, Roots};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::certificates::{Pair, Subject, Validity};
+use super::certificates::{Pair, Subject, Validity, new_key};
 use super::directory::Directory;
 use super::files::Files;
 use super::member_config::Member;
@@ -74,7 +73,7 @@ fn issue(directory: &Directory, port: Port, generation: Generation, scratch: &Fi
     let urls = directory.members.iter().flat_map(|member| member.urls(port));
     let subject = Subject::Probe { hosts: urls.map(|url| url.host().to_owned()).collect() };
     let validity = Validity { days: 1, ..directory.validity() };
-    directory.ca(port, generation)?.issue(scratch, &pair, &subject, &KeyPair::generate()?, validity)?;
+    directory.ca(port, generation)?.issue(scratch, &pair, &subject, &new_key()?, validity)?;
     Ok(pair)
 }
 

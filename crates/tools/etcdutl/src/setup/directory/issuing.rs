@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use cli::exit::Exit;
-use rcgen::KeyPair;
 
 use super::{CAS, Directory};
-use crate::setup::certificates::{Ca, Pair, Subject, Validity};
+use crate::setup::certificates::{Ca, Pair, Subject, Validity, new_key};
 use crate::setup::files::{self, PUBLIC, SECRET};
 use crate::setup::names::ROOT;
 use crate::setup::payload::CA_ROUNDS;
@@ -169,7 +168,7 @@ impl Directory {
                     Reissue::Invalid => return Ok(()),
                 }
             }
-            _ => KeyPair::generate()?,
+            _ => new_key()?,
         };
         ca.issue(&self.files, pair, subject, &key, self.validity())
     }
