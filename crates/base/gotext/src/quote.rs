@@ -1,5 +1,7 @@
 //! Go's quoted strings: `%q` and `strconv.Unquote`.
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+
 /// Quotes text like `%q`.
 pub fn quote(text: &str) -> String {
     quote_bytes(text.as_bytes())
@@ -49,12 +51,7 @@ pub fn is_printable(c: char) -> bool {
     if c.is_ascii() {
         return (' '..='~').contains(&c);
     }
-    // The standard library has the same table, but exposes it only through `escape_debug`. That escapes combining marks
-    // at the beginning of a text, hence the `a`.
-    let mut text = [0; 5];
-    text[0] = b'a';
-    let len = c.encode_utf8(&mut text[1..]).len();
-    std::str::from_utf8(&text[..=len]).is_ok_and(|text| text.escape_debug().count() == 2)
+    !matches!(c.general_category_group(), GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other)
 }
 
 /// Unquotes the string in double quotes or backquotes at the beginning of `text`. Returns its value and the rest of
