@@ -187,7 +187,7 @@ async fn an_unreachable_dns_server_is_skipped() {
     }
     let resolver = dns.resolver("nameserver 127.0.0.2\nnameserver 127.0.0.3\noptions timeout:1 attempts:1", "");
     let why = resolver.addresses("etcd1.hi-etcd.com").await.unwrap_err().to_string();
-    assert_eq!(why, format!("lookup etcd1.hi-etcd.com on 127.0.0.3:{}: server unreachable", dns.port));
+    assert_eq!(why, format!("lookup etcd1.hi-etcd.com on 127.0.0.3:{}: connection refused", dns.port));
 }
 
 #[tokio::test]

@@ -309,7 +309,7 @@ fn error_reason(error: &NetError) -> String {
     match error {
         NetError::Timeout => "i/o timeout".into(),
         NetError::Dns(_) => "server misbehaving".into(),
-        // `hickory-resolver` does not report why it could not reach the server.
+        NetError::Io(error) => gotext::io_error_text(error),
         NetError::NoConnections => "server unreachable".into(),
         other => other.to_string(),
     }
