@@ -80,8 +80,7 @@ impl Clients {
             cli::secrets::check_path(name, &path, cli::secrets::Secret::Key)?;
         }
         // The only error is that a provider is installed already.
-        #[expect(deprecated, reason = "ring has no post-quantum key exchange, as docs/compatibility/README.md says")]
-        drop(rustls::crypto::ring::default_provider().install_default());
+        drop(tls::provider().install_default());
         let inputs = Inputs { files: read_files(&variables), sends_checksums: false };
         let current = Mutex::new((inputs, client(&location, &variables, false)?));
         Ok(Clients { location, variables, current })
@@ -237,7 +236,9 @@ fn issuer_client(http: &Http) -> Result<reqwest::Client, String> {
 }
 
 fn google(location: &BucketLocation, variables: &Variables) -> Result<Client, String> {
-    let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client_options());
+    // Proxies and emulators may lack the API for batches, and the library doesn't retry the failures within a batch.
+    let mut builder =
+        GoogleCloudStorageBuilder::new().with_client_options(client_options()).with_disable_bulk_delete(true);
     for (key, value) in settings(variables, "GOOGLE_")? {
         builder = builder.with_config(key, value);
     }

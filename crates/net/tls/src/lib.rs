@@ -28,6 +28,7 @@ pub use handshake::go_errors::error_text;
 pub use handshake::meter::{HandshakeMeter, Metered};
 pub use rustls::pki_types::CertificateDer;
 pub use settings::{ProtocolOptions, Settings, Version, full_suite_name};
+pub use signature::provider;
 pub use verification::chain::{Purpose, Roots, verify};
 pub use verification::client_address::{HostLookup, LookupFuture};
 pub use verification::host_names::check_host;

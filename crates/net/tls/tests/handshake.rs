@@ -6,6 +6,10 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{HandshakeKind, NamedGroup};
 use tls::{Acceptor, Connector, HostLookup, LookupFuture, Purpose, RejectedConnection, Settings, self_signed};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -212,4 +216,44 @@ async fn name_lookups_do_not_count_as_handshakes() {
     let (accepted, connected) = connect(&acceptor, &connector(known), "x").await;
     assert!(accepted.is_ok() && connected.is_ok(), "{accepted:?} {connected:?}");
     assert!(!waiting.is_finished());
+}
+
+/// Connects, and returns the key exchange and the kind of the handshake as the server sees them.
+async fn key_exchange<F: Future>(
+    acceptor: &Acceptor,
+    connect: impl FnOnce(TcpStream) -> F,
+) -> (NamedGroup, HandshakeKind) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let connecting = connect(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+    let (stream, _) = listener.accept().await.unwrap();
+    let (accepted, _connected) = tokio::join!(acceptor.accept(stream, None), connecting);
+    let accepted = accepted.unwrap();
+    let connection = accepted.stream.get_ref().1;
+    (connection.negotiated_key_exchange_group().unwrap().name(), connection.handshake_kind().unwrap())
+}
+
+#[tokio::test]
+async fn the_key_exchange_is_the_clients_first_choice_and_takes_one_round_trip() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = settings(dir.path(), "localhost");
+    let acceptor = Acceptor::new(&Settings { trusted_ca: "".into(), ..own.clone() }, None).unwrap();
+    let connector = Connector::new(&own, &[]).unwrap();
+    let chosen = key_exchange(&acceptor, |stream| connector.connect("localhost", stream)).await;
+    assert_eq!(chosen, (NamedGroup::X25519, HandshakeKind::Full));
+
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(&own.cert).unwrap()).unwrap();
+    for kx_groups in
+        [vec![X25519, SECP384R1], vec![SECP256R1, SECP384R1, X25519], vec![SECP384R1, X25519], vec![SECP384R1]]
+    {
+        let first = kx_groups[0].name();
+        let provider = Arc::new(rustls::crypto::CryptoProvider { kx_groups, ..tls::provider() });
+        let builder =
+            rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        let client = tokio_rustls::TlsConnector::from(Arc::new(
+            builder.with_root_certificates(roots.clone()).with_no_client_auth(),
+        ));
+        let chosen = key_exchange(&acceptor, |stream| client.connect("localhost".try_into().unwrap(), stream)).await;
+        assert_eq!(chosen, (first, HandshakeKind::Full));
+    }
 }

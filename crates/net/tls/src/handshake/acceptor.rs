@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{HandshakeKind, ServerConfig};
+use rustls::{HandshakeKind, NamedGroup, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::LazyConfigAcceptor;
 
@@ -83,9 +83,18 @@ impl std::fmt::Debug for Acceptor {
     }
 }
 
+/// The same settings with and without HTTP/2.
+struct Configs {
+    http2: Arc<ServerConfig>,
+    /// Used if either side supports only HTTP/1.1.
+    http1: Arc<ServerConfig>,
+}
+
 struct AcceptorContext {
-    /// With and without HTTP/2. The second is used if either side supports only HTTP/1.1.
-    configs: [Arc<ServerConfig>; 2],
+    /// rustls chooses P-384 for the key exchange whenever both sides have it. For most clients that costs a round trip
+    /// and several times the computation, so only those that prefer it are offered it.
+    without_p384: Configs,
+    with_p384: Configs,
     verifier: Option<Arc<ClientVerifier>>,
     identity: Arc<Reloadable<rustls::sign::CertifiedKey>>,
     reloader: Arc<Reloader>,
@@ -108,26 +117,30 @@ impl Acceptor {
             true => Some(Arc::new(ClientVerifier { rules: client_rules(settings, &mut reloader)? })),
             false => None,
         };
-        let provider = rustls::crypto::CryptoProvider {
-            cipher_suites: settings.protocol.cipher_suites()?,
-            ..signature::provider()
+        let configs = |has_p384: bool| -> Result<Configs, SetupError> {
+            let mut provider = signature::provider();
+            provider.cipher_suites = settings.protocol.cipher_suites()?;
+            provider.kx_groups.retain(|group| has_p384 || group.name() != NamedGroup::secp384r1);
+            let builder = ServerConfig::builder_with_provider(Arc::new(provider))
+                .with_protocol_versions(&settings.protocol.versions())
+                .map_err(|failure| SetupError::tls(&failure))?;
+            let builder = match &verifier {
+                Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
+                None => builder.with_no_client_auth(),
+            };
+            let mut config = builder.with_cert_resolver(Arc::new(OwnCertificate(identity.clone())));
+            config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(|failure| SetupError::tls(&failure))?;
+            config.send_tls13_tickets = 1;
+            let http1 = Arc::new(config.clone());
+            config.alpn_protocols = vec![ALPN_H2.to_vec()];
+            Ok(Configs { http2: Arc::new(config), http1 })
         };
-        let builder = ServerConfig::builder_with_provider(Arc::new(provider))
-            .with_protocol_versions(&settings.protocol.versions())
-            .map_err(|failure| SetupError::tls(&failure))?;
-        let builder = match &verifier {
-            Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
-            None => builder.with_no_client_auth(),
-        };
-        let mut config = builder.with_cert_resolver(Arc::new(OwnCertificate(identity.clone())));
-        config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(|failure| SetupError::tls(&failure))?;
-        config.send_tls13_tickets = 1;
-        let plain = Arc::new(config.clone());
-        config.alpn_protocols = vec![ALPN_H2.to_vec()];
+        let (without_p384, with_p384) = (configs(false)?, configs(true)?);
         let host_lookup = host_lookup.filter(|_| !settings.skip_client_san);
         Ok(Acceptor {
             shared: Arc::new(AcceptorContext {
-                configs: [Arc::new(config), plain],
+                without_p384,
+                with_p384,
                 verifier,
                 identity,
                 reloader: Arc::new(reloader),
@@ -278,6 +291,13 @@ pub(crate) fn roots(settings: &Settings, reloader: &mut Reloader) -> Result<Arc<
     })
 }
 
+/// Whether P-384 is the first of a client's groups that [`signature::provider`] has.
+fn prefers_p384(offered: &[NamedGroup]) -> bool {
+    let is_known =
+        |group: &&NamedGroup| matches!(group, NamedGroup::X25519 | NamedGroup::secp256r1 | NamedGroup::secp384r1);
+    offered.iter().find(is_known) == Some(&NamedGroup::secp384r1)
+}
+
 impl AcceptorContext {
     async fn handshake<S>(
         &self,
@@ -294,7 +314,9 @@ impl AcceptorContext {
         *server_name = hello.server_name().unwrap_or_default().to_owned();
         let offered: Vec<&[u8]> = hello.alpn().into_iter().flatten().collect();
         let http1_only = http1_only || offered.contains(&ALPN_HTTP1) && !offered.contains(&ALPN_H2);
-        let config = self.configs[usize::from(http1_only)].clone();
+        let configs =
+            if prefers_p384(hello.named_groups().unwrap_or_default()) { &self.with_p384 } else { &self.without_p384 };
+        let config = Arc::clone(if http1_only { &configs.http1 } else { &configs.http2 });
         let mut stream = start.into_stream(config).await.map_err(|failure| failed(&failure))?;
         stream.get_mut().0.stop_counting();
         let certificate = self.check(&stream)?;
