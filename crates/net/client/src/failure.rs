@@ -7,6 +7,9 @@ use tonic::{Code, ConnectError, Status};
 use crate::dial::{DialError, handshake_failure};
 use crate::error::Error;
 
+/// tonic's message for a response that ends within a message.
+const CUT_OFF: &str = "Unexpected EOF decoding stream.";
+
 /// How an attempt failed, which decides whether it can be repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
@@ -23,6 +26,11 @@ pub enum Failure {
 pub(crate) fn classify(status: &Status) -> (Failure, Error) {
     let text = status.message().to_owned();
     let chain = || std::iter::successors(status.source(), |error: &&(dyn StdError + 'static)| (*error).source());
+    // tonic drops the status that follows half a message, such as that of a proxy whose member has died.
+    if status.code() == Code::Internal && text == CUT_OFF {
+        let text = "error reading from server: unexpected EOF".to_owned();
+        return (Failure::Broken, Error::Status { code: Code::Unavailable, text });
+    }
     if status.source().is_none() {
         return (Failure::Refused, map_size_limit(status.code(), text));
     }
@@ -79,6 +87,14 @@ fn map_size_limit(code: Code, text: String) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_response_that_is_cut_off_counts_as_a_broken_connection() {
+        let half = http_body_util::Full::new(bytes::Bytes::from_static(&[0, 0, 0, 0, 9, 1]));
+        let decoder = tonic_prost::ProstDecoder::<()>::default();
+        let mut response = tonic::Streaming::new_response(decoder, half, http::StatusCode::OK, None, None);
+        assert_eq!(classify(&response.message().await.unwrap_err()).0, Failure::Broken);
+    }
 
     #[test]
     fn size_limits_have_the_text_of_go() {
