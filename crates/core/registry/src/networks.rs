@@ -22,8 +22,9 @@ impl Networks {
     pub fn parse(words: &[impl AsRef<str>]) -> Result<Networks, String> {
         let network = |word: &str| {
             let network = word.parse().or_else(|_| word.parse::<IpAddr>().map(IpNet::from));
+            let network = network.ok().or_else(|| padded_network(word));
             let network =
-                network.map_err(|_| format!("{} is not a network such as 10.0.0.0/8", crate::quoted(word)))?;
+                network.ok_or_else(|| format!("{} is not a network such as 10.0.0.0/8", crate::quoted(word)))?;
             if network != network.trunc() {
                 return Err(format!("{word} has bits beyond its prefix; the network is {}", network.trunc()));
             }
@@ -59,6 +60,13 @@ impl Networks {
             _ => Err(format!("{address} is outside of --service-check-networks")),
         }
     }
+}
+
+/// An IPv4 network whose decimal numbers have leading zeros, such as `192.168.001.000/24`.
+fn padded_network(word: &str) -> Option<IpNet> {
+    let (address, prefix) = word.split_once('/')?;
+    let octets: Vec<u8> = address.split('.').map(str::parse).collect::<Result<_, _>>().ok()?;
+    IpNet::new(<[u8; 4]>::try_from(octets).ok()?.into(), prefix.parse().ok()?).ok()
 }
 
 impl fmt::Display for Networks {
@@ -99,6 +107,11 @@ mod tests {
         for address in ["0.0.0.0", "0.1.2.3", "::", "224.0.0.1", "255.255.255.255", "ff02::1"] {
             assert!(!permits(&[address], address), "{address}");
         }
+    }
+
+    #[test]
+    fn leading_zeros_are_decimal() {
+        assert_eq!(Networks::parse(&["010.020.000.000/16"]).unwrap().to_string(), "10.20.0.0/16");
     }
 
     #[test]
