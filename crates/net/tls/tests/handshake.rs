@@ -239,7 +239,7 @@ async fn the_key_exchange_is_the_clients_first_choice_and_takes_one_round_trip()
     let acceptor = Acceptor::new(&Settings { trusted_ca: "".into(), ..own.clone() }, None).unwrap();
     let connector = Connector::new(&own, &[]).unwrap();
     let chosen = key_exchange(&acceptor, |stream| connector.connect("localhost", stream)).await;
-    assert_eq!(chosen, (NamedGroup::X25519, HandshakeKind::Full));
+    assert_eq!(chosen, (NamedGroup::secp384r1, HandshakeKind::Full));
 
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(&own.cert).unwrap()).unwrap();

@@ -257,25 +257,37 @@ mod tests {
         assert_eq!(load_roots(&cert).unwrap().subjects().count(), 1);
         fs::write(&cert, pem("CERTIFICATE", &[&der[..], &[0x30, 0]].concat())).unwrap();
         assert!(load_roots(&cert).is_err());
-        fs::write(&cert, trusted).unwrap();
 
-        // SEC 1 without the public key, the same without the curve, and the latter in PKCS #8.
-        let pkcs8 = pem::blocks(&fs::read(&key).unwrap()).remove(0).der;
-        let secret = <p256::SecretKey as p256::pkcs8::DecodePrivateKey>::from_pkcs8_der(&pkcs8).unwrap().to_bytes();
-        let curve = [0xa0, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7];
-        let named = [&[0x30, 49, 2, 1, 1, 4, 32], &secret[..], &curve].concat();
-        let bare = [&[0x30, 37, 2, 1, 1, 4, 32], &secret[..]].concat();
-        let algorithm =
-            [0x30, 19, 6, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7];
-        let framed = [&[0x30, 65, 2, 1, 0], &algorithm[..], &[4, 39], &bare].concat();
-        for (label, der) in [
-            ("EC PRIVATE KEY", &named),
-            ("EC PRIVATE KEY", &bare),
-            ("PRIVATE KEY", &framed),
-            ("RSA PRIVATE KEY", &pkcs8),
-        ] {
-            fs::write(&key, [pem("EC PARAMETERS", &curve[2..]), pem(label, der)].concat()).unwrap();
-            assert!(load_identity(&cert, &key).is_ok(), "{label} {der:x?}");
+        let sequence = |parts: &[&[u8]]| [&[0x30, parts.concat().len() as u8], &parts.concat()[..]].concat();
+        let curves: [(_, &[u8]); 2] = [
+            (&rcgen::PKCS_ECDSA_P256_SHA256, &[6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7]),
+            (&rcgen::PKCS_ECDSA_P384_SHA384, &[6, 5, 0x2b, 0x81, 4, 0, 0x22]),
+        ];
+        for (algorithm, curve) in curves {
+            use p256::pkcs8::DecodePrivateKey;
+            let pair = rcgen::KeyPair::generate_for(algorithm).unwrap();
+            let certificate = rcgen::CertificateParams::new(["h".to_owned()]).unwrap().self_signed(&pair).unwrap();
+            fs::write(&cert, pem("TRUSTED CERTIFICATE", &[certificate.der(), &[0x30, 0][..]].concat())).unwrap();
+            let pkcs8 = pair.serialize_der();
+            let secret = match p256::SecretKey::from_pkcs8_der(&pkcs8) {
+                Ok(secret) => secret.to_bytes().to_vec(),
+                Err(_) => p384::SecretKey::from_pkcs8_der(&pkcs8).unwrap().to_bytes().to_vec(),
+            };
+            // SEC 1 without the public key, the same without the curve, and the latter in PKCS #8.
+            let head = [2, 1, 1, 4, secret.len() as u8];
+            let named = sequence(&[&head, &secret, &[0xa0, curve.len() as u8], curve]);
+            let bare = sequence(&[&head, &secret]);
+            let algorithm = sequence(&[&[6, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1], curve]);
+            let framed = sequence(&[&[2, 1, 0], &algorithm, &[4, bare.len() as u8], &bare]);
+            for (label, der) in [
+                ("EC PRIVATE KEY", &named),
+                ("EC PRIVATE KEY", &bare),
+                ("PRIVATE KEY", &framed),
+                ("RSA PRIVATE KEY", &pkcs8),
+            ] {
+                fs::write(&key, [pem("EC PARAMETERS", curve), pem(label, der)].concat()).unwrap();
+                assert!(load_identity(&cert, &key).is_ok(), "{label} {der:x?}");
+            }
         }
     }
 }

@@ -77,7 +77,7 @@ fn generate(hosts: &[String], years: u64, uses: &[Purpose]) -> Result<(String, S
         SetupError(format!("selfSignedCertValidity is invalid: {years} years exceed the range of certificates"))
     })?;
     (params.not_before, params.not_after) = (start.to_datetime(), end.to_datetime());
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).map_err(failed)?;
     let certificate = params.self_signed(&key).map_err(failed)?;
     Ok((certificate.pem(), key.serialize_pem()))
 }

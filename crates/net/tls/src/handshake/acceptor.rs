@@ -91,8 +91,8 @@ struct Configs {
 }
 
 struct AcceptorContext {
-    /// rustls chooses P-384 for the key exchange whenever both sides have it. For most clients that costs a round trip
-    /// and several times the computation, so only those that prefer it are offered it.
+    /// rustls chooses P-384 for the key exchange whenever both sides have it, even if that costs another round trip.
+    /// etcd takes the client's first choice, so only clients that prefer P-384 are offered it.
     without_p384: Configs,
     with_p384: Configs,
     verifier: Option<Arc<ClientVerifier>>,

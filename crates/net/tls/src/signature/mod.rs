@@ -6,7 +6,6 @@ pub(crate) mod rsa;
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::pki_types::{InvalidSignature, SignatureVerificationAlgorithm, alg_id};
 use rustls::{DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 
@@ -16,11 +15,10 @@ use ecdsa::ADDITIONAL_ALGORITHMS;
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// The cryptography provider for connections. A client sends a key only for the first group, and the library would put
-/// P-384 there, which costs several times as much as the others.
+/// The cryptography provider for connections.
 #[expect(deprecated, reason = "ring has no post-quantum key exchange, as docs/compatibility/README.md says")]
 pub fn provider() -> CryptoProvider {
-    CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..rustls::crypto::ring::default_provider() }
+    rustls::crypto::ring::default_provider()
 }
 
 /// All supported signature algorithms of certificates.

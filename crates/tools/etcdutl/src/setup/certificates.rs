@@ -1,4 +1,4 @@
-//! CAs, and the certificates that they issue. Keys are ECDSA P-256 in PKCS #8, which Go, Java and OpenSSL all read.
+//! CAs, and the certificates that they issue. New keys are ECDSA P-384 in PKCS #8, which Go, Java and OpenSSL read.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -97,9 +97,9 @@ pub struct Ca {
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// A new private key. The library's default curve is P-384, whose handshakes cost several times as much.
+/// A new private key. The curve is named, so that it doesn't change with the library's default.
 pub fn new_key() -> Result<KeyPair, rcgen::Error> {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)
 }
 
 impl Ca {

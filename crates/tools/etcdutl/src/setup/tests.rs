@@ -103,12 +103,12 @@ fn an_extended_ca_needs_no_rounds_and_may_have_expired() {
 }
 
 #[test]
-fn all_keys_have_the_curve_p256() {
+fn all_keys_have_the_curve_p384() {
     let (_scratch, path) = created();
     let keys: Vec<_> = contents(&path).into_iter().filter(|(_, text)| text.contains("PRIVATE KEY")).collect();
     assert!(keys.len() > 5, "{}", keys.len());
     for (file, text) in keys {
-        assert!(rcgen::KeyPair::from_pem(&text).unwrap().is_compatible(&rcgen::PKCS_ECDSA_P256_SHA256), "{file:?}");
+        assert!(rcgen::KeyPair::from_pem(&text).unwrap().is_compatible(&rcgen::PKCS_ECDSA_P384_SHA384), "{file:?}");
     }
 }
 
