@@ -179,8 +179,9 @@ def import_image(tags: list[str], programs: list[Path], command: list[str]) -> N
         with tarfile.open(folder / "layer", "w", dereference=True) as layer:
             for program in programs:
                 layer.add(program, f"usr/local/bin/{program.name}")
-            for library in set(re.findall(r"(/\S+) \(0x", linked)):
-                layer.add(library)
+            # The image has no ld.so.cache, so a library must be in a default folder. Only the loader has a fixed path, and no `=>`.
+            for arrow, library in set(re.findall(r"(=> )?(/\S+) \(0x", linked)):
+                layer.add(library, f"usr/lib/{Path(library).name}" if arrow else library)
         config = {
             "os": "linux",
             "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine],
