@@ -179,7 +179,8 @@ def import_image(tags: list[str], programs: list[Path], command: list[str]) -> N
         with tarfile.open(folder / "layer", "w", dereference=True) as layer:
             for program in programs:
                 layer.add(program, f"usr/local/bin/{program.name}")
-            # The image has no ld.so.cache, so a library must be in a default folder. Only the loader has a fixed path, and no `=>`.
+            # The image has no ld.so.cache, so a library must be in a default folder. The dynamic loader must keep its path,
+            # which the programs contain. `ldd` prints `=>` before each library, but not before the loader.
             for arrow, library in set(re.findall(r"(=> )?(/\S+) \(0x", linked)):
                 layer.add(library, f"usr/lib/{Path(library).name}" if arrow else library)
         config = {
