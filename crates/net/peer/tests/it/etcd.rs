@@ -347,14 +347,45 @@ fn send_database_to(binary: &Path, peer: &TestPeer, cluster: &[(&str, &str)], id
     peer.host.inspect(|recorded| recorded.messages.clear());
     let parts: Vec<Bytes> = database.chunks(100_000).map(Bytes::copy_from_slice).collect();
     let message = Message { from: ids[2], to: ids[1], term: snapshot.term + 1, ..snapshot };
+    let probe = probe_after(&message);
     peer.transport.send_snapshot(message, Box::new(DatabaseParts(parts.into_iter())));
     let report = peer.host.wait("the report", |recorded| recorded.reports.pop());
     assert_eq!(report, (ids[1], false));
-    peer.host.wait("its answer", |recorded| {
-        let responses = |m: &&Message| m.msg_type == MessageType::MsgAppResp as i32 && m.from == ids[1] && !m.reject;
-        recorded.messages.iter().find(responses).filter(|m| m.index == index).map(|_| ())
-    });
+    assert_eq!(acknowledged_index(peer, &probe), index);
     drop(joiner);
+}
+
+/// An append without entries, which a member accepts only if it has installed this snapshot.
+fn probe_after(snapshot: &Message) -> Message {
+    let metadata = snapshot.snapshot.clone().unwrap().metadata.unwrap();
+    Message {
+        msg_type: MessageType::MsgApp.into(),
+        from: snapshot.from,
+        to: snapshot.to,
+        term: snapshot.term,
+        index: metadata.index,
+        log_term: metadata.term,
+        ..Message::default()
+    }
+}
+
+/// Waits until etcd acknowledges a snapshot, and returns the index in its answer.
+///
+/// etcd replaces its connections while it installs a snapshot, and can lose that answer. It then misses its leader,
+/// and asks for a pre-vote. This member sends it the probe in return, because a real leader would ask again too.
+fn acknowledged_index(peer: &TestPeer, probe: &Message) -> u64 {
+    const PROBES_MAX: usize = 5;
+    for _ in 0..=PROBES_MAX {
+        let message = peer.host.wait("an answer or a pre-vote", |recorded| {
+            let position = recorded.messages.iter().position(|m| m.from == probe.to)?;
+            Some(recorded.messages.remove(position))
+        });
+        if message.msg_type == MessageType::MsgAppResp as i32 && !message.reject {
+            return message.index;
+        }
+        peer.transport.send(vec![probe.clone()]);
+    }
+    panic!("etcd has not acknowledged the snapshot");
 }
 
 #[test]
