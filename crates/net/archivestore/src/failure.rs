@@ -51,14 +51,14 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
             (_, None) => unavailable(&cause),
         };
     };
-    let is_about_object = !["NoSuchBucket", "ContainerNotFound"].contains(&response.code.as_str());
+    // The list of a prefix without objects is empty, so a 404 for a list comes from a wrong bucket or endpoint.
+    let is_about_object = matches!(action, Action::Read | Action::Delete)
+        && !["NoSuchBucket", "ContainerNotFound"].contains(&response.code.as_str());
     match (error, response.status) {
         // S3 responds with 409 to a write that overlaps another one, and the other one may still fail.
         (object_store::Error::AlreadyExists { .. }, 409) if response.code != "BlobAlreadyExists" => unavailable(&cause),
         (object_store::Error::AlreadyExists { .. }, _) if action == Action::Create => StoreError::Exists(name.into()),
-        (object_store::Error::NotFound { .. }, _) if is_about_object && action != Action::Create => {
-            StoreError::Missing(name.into())
-        }
+        (object_store::Error::NotFound { .. }, _) if is_about_object => StoreError::Missing(name.into()),
         // Nothing else in such a request is optional.
         (_, status)
             if action == Action::Create

@@ -69,6 +69,14 @@ fn errors_are_short_and_say_whether_to_try_again() {
 }
 
 #[test]
+fn a_list_that_is_not_found_is_no_missing_object() {
+    for scheme in ["s3", "gs", "az"] {
+        let refused = StoreError::Refused("cannot list log: 404 Not Found".into());
+        assert_eq!(open(scheme, &serve(&[(404, "")])).list("log", None), Err(refused), "{scheme}");
+    }
+}
+
+#[test]
 fn pages_are_joined_filtered_and_sorted() {
     let page = |names: &[&str], rest: &str| {
         let time = "<LastModified>2024-01-01T00:00:00Z</LastModified>";
