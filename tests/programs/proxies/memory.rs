@@ -79,6 +79,18 @@ async fn lists_that_are_buffered_as_a_whole_stay_within_the_budget() {
 }
 
 #[tokio::test]
+async fn a_list_that_is_too_large_to_be_buffered_is_relayed() {
+    let (server, proxy, _scratch) = start("proxy-relayed", &["--response-memory-budget=8MiB"]).await;
+    let list = RangeRequest { key: "k/".into(), range_end: "k0".into(), ..Default::default() };
+    let before = peak_bytes(&proxy);
+    let relayed = proxy.kv().await.max_decoding_message_size(usize::MAX).range(list.clone()).await.expect("a list");
+    assert!(peak_bytes(&proxy) < before + KEYS * VALUE_BYTES, "{} after {before}", peak_bytes(&proxy));
+    let direct = server.kv().await.max_decoding_message_size(usize::MAX).range(list).await.expect("a list");
+    assert!(relayed.get_ref() == direct.get_ref() && direct.get_ref().kvs.len() == KEYS);
+    server.stop();
+}
+
+#[tokio::test]
 async fn watchers_far_behind_stay_within_the_budget() {
     let (server, proxy, _scratch) = start("proxy-watchers", &[]).await;
     let before = peak_bytes(&proxy);

@@ -2,6 +2,7 @@
 
 mod choice;
 mod comparison;
+mod cut_off;
 mod leasing;
 mod links;
 mod memory;

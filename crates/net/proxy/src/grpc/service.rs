@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::{Prefix, length_prefixed};
-use memory_budget::{Account, CallerId, Ledger};
+use memory_budget::{Account, CallerId, Charge, Ledger, SMALL_BYTES};
 use prost::Message;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use tokio::time::Instant;
@@ -30,7 +30,7 @@ use super::range_cache::RangeCache;
 use super::registration::ProxyMembers;
 use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody, Window};
 use super::reports;
-use super::upstream::{Upstream, client_status};
+use super::upstream::{Received, Upstream, client_status};
 use super::watch::{self, WatchProxy};
 use proto::calls::{Changes, Flow, Method, ProxyRoute};
 
@@ -167,13 +167,23 @@ impl Proxy {
         Ok(ProxyResponse::Ready(Arc::new(memory).attach(stripped)))
     }
 
-    /// Forwards a call and relays its response.
+    /// Forwards a call. Half a message is an error that no client retries, so a single response is received whole
+    /// before the client gets any of it. If memory is short, it is relayed as it arrives, as streams are.
     async fn forward(&self, call: &Call) -> Result<ProxyResponse, Status> {
         if call.method.flow() == Flow::Unary && self.namespace.maps_keys_of(call.method) {
             return self.strip_namespace(call, self.upstream.call(call).await?);
         }
-        let memory = Window::new(call.reserve_window().await?, call.method.flow());
-        let (response, client, connection) = self.upstream.send(call).await?;
+        let mut memory = call.reserve_window().await?;
+        let (response, client, connection) = if call.method.flow() == Flow::Unary {
+            let fits = |memory: &mut Charge, bytes| bytes <= SMALL_BYTES || memory.try_set_ahead(bytes);
+            match self.upstream.receive(call, &mut memory, fits).await? {
+                Received::Whole(message) => return Ok(ProxyResponse::Ready(Arc::new(memory).attach(message))),
+                Received::Begun(response) => response.into_unread(),
+            }
+        } else {
+            self.upstream.send(call).await?
+        };
+        let memory = Window::new(memory, call.method.flow());
         let (namespace, method) = (self.namespace.clone(), call.method);
         let map_message = namespace.maps_keys_of(method).then(|| -> MapMessage {
             Arc::new(move |message| namespace.map_response(method, message).map_err(malformed_response))

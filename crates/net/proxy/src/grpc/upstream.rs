@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
+use memory_budget::Charge;
 use nonpoison::{Mutex, MutexGuard};
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
@@ -35,7 +36,7 @@ use super::members::{Health, Member, Members};
 use super::messages::{Messages, check_status};
 use super::route::{Attempt, Route};
 use super::users::Users;
-use super::whole_response::WholeResponse;
+use super::whole_response::{ResponseError, WholeResponse};
 
 /// How long a call to all members waits for one of them. It is below the timeout of `etcdctl`.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,6 +53,14 @@ pub struct Upstream {
     pub latest_header: Arc<LatestHeader>,
     /// The largest accepted response.
     pub recv_bytes_max: usize,
+}
+
+/// The response to a unary call.
+pub enum Received {
+    /// The encoded message.
+    Whole(Bytes),
+    /// The message has found no memory, so only its beginning was read.
+    Begun(Box<WholeResponse>),
 }
 
 /// A bidirectional stream to a member.
@@ -236,17 +245,44 @@ impl Upstream {
     pub async fn call(&self, call: &Call) -> Result<Bytes, Status> {
         let mut memory = call.reserve_window().await?;
         loop {
-            let (response, client, connection) = self.send(call).await?;
-            let whole =
-                WholeResponse::begin(response, (client, connection), call.deadline, self.recv_bytes_max).await?;
-            let bytes = whole.len;
-            if memory.try_set(bytes) || !call.method.row().may_repeat {
-                memory.set(bytes);
-                return Ok(Arc::new(memory).attach(self.finish(whole).await?));
-            }
-            drop((whole, memory));
+            let fits = |memory: &mut Charge, bytes| memory.try_set(bytes) || !call.method.row().may_repeat;
+            let bytes = match self.receive(call, &mut memory, fits).await? {
+                Received::Whole(message) => return Ok(Arc::new(memory).attach(message)),
+                Received::Begun(response) => response.len,
+            };
+            drop(memory);
             // The keys may grow meanwhile.
             memory = with_deadline(call.deadline, call.account.reserve(bytes + bytes / 8)).await?;
+        }
+    }
+
+    /// Forwards a unary call. If `fits` accepts the length of the response, reads all of it and charges it to `memory`.
+    /// A read whose response is cut off is repeated.
+    pub async fn receive(
+        &self,
+        call: &Call,
+        memory: &mut Charge,
+        fits: impl Fn(&mut Charge, usize) -> bool,
+    ) -> Result<Received, Status> {
+        let (window_bytes, mut retries) = (memory.bytes(), 0);
+        loop {
+            let (response, client, connection) = self.send(call).await?;
+            let reading = async {
+                let whole =
+                    WholeResponse::begin(response, (client, connection), call.deadline, self.recv_bytes_max).await?;
+                if !fits(memory, whole.len) {
+                    return Ok(Received::Begun(Box::new(whole)));
+                }
+                memory.set(whole.len);
+                self.finish(whole).await.map(Received::Whole)
+            };
+            match reading.await {
+                Err(error) if error.is_cut_off && call.method.row().may_repeat && retries < READ_RETRIES_MAX => {
+                    memory.set(window_bytes);
+                    retries += 1;
+                }
+                outcome => return Ok(outcome?),
+            }
         }
     }
 
@@ -260,7 +296,7 @@ impl Upstream {
             let response =
                 with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
             let source = (client, connection);
-            self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await
+            Ok(self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await?)
         };
         let ask_in_time = async |member| {
             let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(member)).await;
@@ -277,7 +313,7 @@ impl Upstream {
         Ok(responses)
     }
 
-    async fn finish(&self, whole: WholeResponse) -> Result<Bytes, Status> {
+    async fn finish(&self, whole: WholeResponse) -> Result<Bytes, ResponseError> {
         let message = whole.finish().await?;
         self.latest_header.observe(&message);
         Ok(message)
