@@ -351,6 +351,23 @@ fn recover_takes_an_archive_up_to_its_damaged_end() {
     assert_eq!(site.ctl(&site.server_at(free_ports(2), "new", &[]), "get a"), "a\nkept\n");
 }
 
+/// The second restore may begin with a backup from before the first.
+#[test]
+fn the_advised_raise_covers_the_whole_restored_revision() {
+    let site = Site::new("advice");
+    let server = site.archiving(&[]);
+    site.ctl(&server, "put a 1");
+    site.catch_up(&server);
+    drop(server);
+    for (command, revision) in [
+        ("archive restore archive --data-dir first", 2 + 5 * BUMP),
+        ("recover first --yes --data-dir second --initial-cluster-token new", 2 + 10 * BUMP),
+    ] {
+        let output = site.succeeds(&format!("etcdutl {command} --bump-revision {}", 5 * BUMP));
+        assert!(output.contains(&format!("restore again, add --bump-revision {}.", revision + BUMP)), "{output}");
+    }
+}
+
 #[test]
 fn members_of_a_cluster_are_restored_alike_and_never_with_the_old_id() {
     let (site, port) = (Site::new("ids"), free_ports(2));
@@ -370,7 +387,7 @@ fn members_of_a_cluster_are_restored_alike_and_never_with_the_old_id() {
     site.fails(&format!("{} --to-time -1s", of_two("a")), "another moment for each member");
     for name in ["a", "b"] {
         let restored = site.json(&of_two(name));
-        assert_eq!((&restored["revision"], &restored["next_bump_revision"]), (&json!(1 + BUMP), &json!(2 * BUMP)));
+        assert_eq!((&restored["revision"], &restored["next_bump_revision"]), (&json!(1 + BUMP), &json!(1 + 2 * BUMP)));
     }
     site.fails("etcdutl archive restore archive --data-dir x --to-time 2200-01-01", "is in the future");
     site.fails("etcdutl archive restore archive --data-dir x --mark-compacted=false", "marked as compacted");

@@ -37,13 +37,15 @@ impl Raise {
         Raise { by: self.by + micros as i64, ..self }
     }
 
-    /// The amount that a second restore needs once clients have used this one; `None` if the clock takes care of that.
-    pub fn next(self) -> Option<i64> {
-        (self.by > 0 && !self.is_by_clock).then_some(self.by + STEP)
+    /// The amount that a second restore needs once clients have used this one, which has led to `revision`. It covers
+    /// that whole revision, because the second restore may begin with a much older backup. `None` if the clock takes
+    /// care of it.
+    pub fn next(self, revision: i64) -> Option<i64> {
+        (self.by > 0 && !self.is_by_clock).then_some(revision.saturating_add(STEP))
     }
 
-    pub fn advice(self) -> String {
+    pub fn advice(self, revision: i64) -> String {
         let line = |next| format!("If clients use this state and you restore again, add --bump-revision {next}.\n");
-        self.next().map(line).unwrap_or_default()
+        self.next(revision).map(line).unwrap_or_default()
     }
 }

@@ -138,7 +138,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let restored = ctl_common::archive::position_json(rebuilt.position);
         let document = json!({
             "restored": restored, "keys": rebuilt.keys, "revision": revision, "path": path.to_string_lossy(),
-            "next_bump_revision": raise.next(),
+            "next_bump_revision": raise.next(revision),
         });
         return print(&format!("{document}\n"));
     }
@@ -147,7 +147,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if raise_to.is_some() {
         text += &format!("The revision is now {revision}; earlier ones count as compacted.\n");
     }
-    text += &raise.advice();
+    text += &raise.advice(revision);
     if has_several {
         text += "Start the cluster only if this command has shown the same revisions for every member.\n";
     }

@@ -160,7 +160,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         ask()?;
     }
     output::create(&sources.contents[chosen], &target, kept.as_deref())?;
-    if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &raise.advice())) }
+    let advice = raise.advice(source.revision + raise.by);
+    if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &advice)) }
 }
 
 /// The sources that are named by a path.
