@@ -205,31 +205,55 @@ def link_works_one_way(c: Cluster) -> None:
     c.unblock()
 
 
-@fault
-def link_slow(c: Cluster) -> None:
-    delay_secs, listener = [0.0], socket.create_server(("127.0.0.1", c.port(3, 5)))
+class Relay:
+    """Stands before the peer port of m3, which must not have started yet."""
 
-    def copy(source: socket.socket, target: socket.socket) -> None:
+    def __init__(self, c: Cluster) -> None:
+        self.delay_secs = 0.0
+        # Whether a connection stops at the large request with which members check their links.
+        self.drops_padding = False
+        self._listener = socket.create_server(("127.0.0.1", c.port(3, 5)))
+        threading.Thread(target=self._accept, args=[c.port(3, 1)], daemon=True).start()
+        c.callback(self._listener.close)
+        c.peer_urls[3] = f"http://127.0.0.1:{c.port(3, 5)}"
+
+    def _accept(self, port: int) -> None:
+        while self._listener.fileno() >= 0:
+            with suppress(OSError):
+                ends = self._listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+                for pair in ends, ends[::-1]:
+                    threading.Thread(target=self._copy, args=pair, daemon=True).start()
+
+    def _copy(self, source: socket.socket, target: socket.socket) -> None:
         with suppress(OSError):
             while data := source.recv(1 << 16):
-                time.sleep(delay_secs[0])
-                target.sendall(data)
+                time.sleep(self.delay_secs)
+                if not (self.drops_padding and b"x" * 1400 in data):
+                    target.sendall(data)
             target.shutdown(socket.SHUT_RDWR)
 
-    def accept() -> None:
-        while listener.fileno() >= 0:
-            with suppress(OSError):
-                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", c.port(3, 1)))
-                for pair in ends, ends[::-1]:
-                    threading.Thread(target=copy, args=pair, daemon=True).start()
 
-    threading.Thread(target=accept, daemon=True).start()
-    c.callback(listener.close)
-    c.peer_urls[3] = f"http://127.0.0.1:{c.port(3, 5)}"
+@fault
+def link_slow(c: Cluster) -> None:
+    relay = Relay(c)
     c.start()
-    delay_secs[0] = 0.075
+    relay.delay_secs = 0.075
     c.expect("link-slow", "to m3 is slow")
-    delay_secs[0] = 0
+    relay.delay_secs = 0
+
+
+@fault
+def slow_link_loses_large_packets(c: Cluster) -> None:
+    def kinds() -> set[str]:
+        return {finding["kind"] for finding in c.doctor(1) if not finding["past"]}
+
+    relay = Relay(c)
+    c.start()
+    relay.delay_secs = 0.15
+    eventually("the link is only slow", lambda: kinds() & {"link-slow", "link-broken", "large-packets"} == {"link-slow"}, 60, (Failed,))
+    relay.drops_padding = True
+    eventually("large-packets is named", lambda: "large-packets" in kinds(), 60, (Failed,))
+    relay.delay_secs, relay.drops_padding = 0, False
 
 
 @fault

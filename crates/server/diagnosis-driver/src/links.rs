@@ -16,6 +16,8 @@ use std::time::{Duration, Instant, SystemTime};
 /// The number of round trips to measure. The fastest one counts, and one below [`QUICK`] ends the measurement early.
 const ROUND_TRIPS: usize = 3;
 const QUICK: Duration = Duration::from_millis(5);
+/// A large request may take this many times as long as a small one.
+const LARGE_TIME_FACTOR: u32 = 4;
 /// Connections are replaced at this age. An old connection keeps working even if a new one would fail, for example
 /// after a certificate or name has changed.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
@@ -99,8 +101,10 @@ impl Doctor {
             }
             Err(error) => return failed(error.to_string()),
         };
-        let (link, drops_large_packets) = tokio::join!(self.measure(url), self.drops_large_packets(url));
-        LinkFacts { to: member.id, drops_large_packets, ..link }
+        match tokio::join!(self.measure(url), self.drops_large_packets(url)) {
+            (link, Ok(drops_large_packets)) => LinkFacts { to: member.id, drops_large_packets, ..link },
+            (_, Err(error)) => failed(error.to_string()),
+        }
     }
 
     /// See [`MemberFacts::moved_to`]. The flag alone proves nothing, since it may be outdated after a `member update`.
@@ -116,15 +120,26 @@ impl Doctor {
         if answers_there { self.peer_urls.clone() } else { Vec::new() }
     }
 
-    /// A busy member may be late once. So the second large request must fail while a small one succeeds quickly.
-    async fn drops_large_packets(&self, url: &str) -> bool {
+    /// A busy member may be late once, and a slow link always. So a second large request must be lost too, although it
+    /// gets several times as long as a small one beside it takes. Fails if the small one fails too.
+    async fn drops_large_packets(&self, url: &str) -> Result<bool, RequestError> {
         let (peers, timeout) = (self.peers.client(), self.timeout());
-        let is_lost = async || matches!(peers.send_large(url, timeout).await, Err(RequestError::TimedOut { .. }));
-        if !is_lost().await {
-            return false;
+        let is_lost = async |limit| matches!(peers.send_large(url, limit).await, Err(RequestError::TimedOut { .. }));
+        if !is_lost(timeout).await {
+            return Ok(false);
         }
-        let (is_lost_again, small) = tokio::join!(is_lost(), peers.time(url, timeout / 4));
-        is_lost_again && small.is_ok()
+        let (began, small_timeout) = (Instant::now(), 2 * timeout);
+        let overdue = async {
+            peers.time(url, small_timeout).await?;
+            let large_timeout = timeout.max(LARGE_TIME_FACTOR * began.elapsed());
+            tokio::time::sleep_until((began + large_timeout).into()).await;
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            is_lost_again = is_lost(LARGE_TIME_FACTOR * small_timeout) => Ok(is_lost_again),
+            outcome = overdue => outcome.map(|()| true),
+        }
     }
 
     /// The round trip and the other member's clock.
