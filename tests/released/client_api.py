@@ -25,12 +25,13 @@ HEAD = """\
 #![allow(dead_code, deprecated, clippy::all, reason = "generated code that is only compiled")]
 
 """
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 
 # rustdoc names the module that defines an item. These are the public paths of those that are defined in a private one.
 PUBLIC_MODULES = {
     "bytes::bytes": "bytes",
     "core::future::future": "std::future",
+    "core::io::error": "std::io",
     "core::net::socket_addr": "std::net",
     "core::ops::function": "std::ops",
     "futures_core::stream": "tokio_stream",
@@ -39,7 +40,6 @@ PUBLIC_MODULES = {
     "hyper::body::incoming": "hyper::body",
     "prost::message": "prost",
     "std::collections::hash::map": "std::collections",
-    "std::io::error": "std::io",
     "tls::error": "tls",
     "tls::handshake::connector": "tls",
     "tls::settings": "tls",
@@ -104,7 +104,7 @@ class Crate:
         *modules, name = self.doc["paths"][str(id_)]["path"]
         module = PUBLIC_MODULES.get("::".join(modules))
         if modules[0] in ("core", "alloc"):
-            if name in PRELUDE and modules[1] != "fmt":
+            if name in PRELUDE and modules[1] not in ("fmt", "io"):
                 return str(name)
             modules[0] = "std"
         return f"{module or '::'.join(modules)}::{name}"
