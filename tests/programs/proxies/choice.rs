@@ -87,6 +87,15 @@ async fn an_invalid_endpoint_is_skipped() {
 }
 
 #[tokio::test]
+async fn a_response_has_no_content_length() {
+    let scratch = TempDir::new("proxy-length");
+    let server = Server::start(&scratch.path().join("m"), &[]).await;
+    let proxy = Proxy::start("grpc-proxy", &[&format!("--endpoints={}", server.url())]).await;
+    let response = proxy.kv().await.range(RangeRequest { key: "k".into(), ..Default::default() }).await;
+    assert_eq!(response.expect("a range").metadata().get("content-length"), None);
+}
+
+#[tokio::test]
 async fn endpoints_are_synchronized_with_authentication() {
     let scratch = TempDir::new("proxy-sync");
     let server = Server::start(&scratch.path().join("m"), &["--bcrypt-cost=4"]).await;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
-use http_body_util::{BodyExt, Full, StreamBody};
+use http_body_util::{BodyExt, StreamBody};
 use httpserver::framing::{Prefix, length_prefixed};
 use memory_budget::{Account, CallerId, Charge, Ledger, SMALL_BYTES};
 use prost::Message;
@@ -273,7 +273,9 @@ fn grpc_response(body: Body) -> Response<Body> {
 fn unary_response(mut message: Bytes) -> Response<Body> {
     let end = std::future::ready(Some(Ok(trailers(&Status::ok("")))));
     if message.len() <= PIECE_BYTES {
-        return grpc_response(Body::new(Full::new(length_prefixed(&message)).with_trailers(end)));
+        // A body of known size would get the header `content-length`, which clients show as metadata.
+        let frame = Ok::<_, Infallible>(Frame::data(length_prefixed(&message)));
+        return grpc_response(Body::new(StreamBody::new(stream::iter([frame])).with_trailers(end)));
     }
     let prefix = Bytes::copy_from_slice(&Prefix::plain(message.len()).to_bytes());
     let pieces = iter::from_fn(move || (!message.is_empty()).then(|| message.split_to(message.len().min(PIECE_BYTES))));
