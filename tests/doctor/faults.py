@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import Literal
 
 from cluster import Cluster
 from harness import Failed, check, compile_fault_tool, encoded, eventually, fetch, output
@@ -210,8 +211,8 @@ class Relay:
 
     def __init__(self, c: Cluster) -> None:
         self.delay_secs = 0.0
-        # Whether a connection stops at the large request with which members check their links.
-        self.drops_padding = False
+        # What happens to the large request with which members check their links.
+        self.large_request: Literal["passes", "vanishes", "closes the connection"] = "passes"
         self._listener = socket.create_server(("127.0.0.1", c.port(3, 5)))
         threading.Thread(target=self._accept, args=[c.port(3, 1)], daemon=True).start()
         c.callback(self._listener.close)
@@ -228,8 +229,10 @@ class Relay:
         with suppress(OSError):
             while data := source.recv(1 << 16):
                 time.sleep(self.delay_secs)
-                if not (self.drops_padding and b"x" * 1400 in data):
+                if self.large_request == "passes" or b"x" * 1400 not in data:
                     target.sendall(data)
+                elif self.large_request == "closes the connection":
+                    break
             target.shutdown(socket.SHUT_RDWR)
 
 
@@ -251,9 +254,18 @@ def slow_link_loses_large_packets(c: Cluster) -> None:
     c.start()
     relay.delay_secs = 0.15
     eventually("the link is only slow", lambda: kinds() & {"link-slow", "link-broken", "large-packets"} == {"link-slow"}, 60, (Failed,))
-    relay.drops_padding = True
+    relay.large_request = "vanishes"
     eventually("large-packets is named", lambda: "large-packets" in kinds(), 60, (Failed,))
-    relay.delay_secs, relay.drops_padding = 0, False
+    relay.delay_secs, relay.large_request = 0, "passes"
+
+
+@fault
+def large_packets_close_the_connection(c: Cluster) -> None:
+    relay = Relay(c)
+    c.start()
+    relay.large_request = "closes the connection"
+    c.expect("large-packets", "from m1 to m3")
+    relay.large_request = "passes"
 
 
 @fault

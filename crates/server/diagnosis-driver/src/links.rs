@@ -120,12 +120,11 @@ impl Doctor {
         if answers_there { self.peer_urls.clone() } else { Vec::new() }
     }
 
-    /// A busy member may be late once, and a slow link always. So a second large request must be lost too, although it
-    /// gets several times as long as a small one beside it takes. Fails if the small one fails too.
+    /// Only a response to a large request shows that they pass. A busy member may be late once, and a slow link always. So
+    /// a second large request gets several times as long as a small one beside it takes. Fails if the small one fails too.
     async fn drops_large_packets(&self, url: &str) -> Result<bool, RequestError> {
         let (peers, timeout) = (self.peers.client(), self.timeout());
-        let is_lost = async |limit| matches!(peers.send_large(url, limit).await, Err(RequestError::TimedOut { .. }));
-        if !is_lost(timeout).await {
+        if peers.send_large(url, timeout).await.is_ok() {
             return Ok(false);
         }
         let (began, small_timeout) = (Instant::now(), 2 * timeout);
@@ -137,7 +136,7 @@ impl Doctor {
         };
         tokio::select! {
             biased;
-            is_lost_again = is_lost(LARGE_TIME_FACTOR * small_timeout) => Ok(is_lost_again),
+            Ok(()) = peers.send_large(url, LARGE_TIME_FACTOR * small_timeout) => Ok(false),
             outcome = overdue => outcome.map(|()| true),
         }
     }
