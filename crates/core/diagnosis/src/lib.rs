@@ -117,7 +117,8 @@ fn unchecked(cluster: &Cluster<'_>) -> Vec<String> {
         let what = match facts.map_or(Detail::Nothing, |facts| facts.detail()) {
             Detail::All => continue,
             Detail::Status => {
-                "disks, clocks, certificates, settings, history, limits, past faults, and whether users and leases are equal"
+                "disks, links, large packets, clocks, certificates, settings, history, limits, past faults, and whether \
+                 users and leases are equal"
             }
             Detail::Version | Detail::Nothing => "anything but that it runs",
         };
