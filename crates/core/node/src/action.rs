@@ -6,6 +6,7 @@ use proto::errors::ClientError;
 use proto::raftpb::{ConfState, Entry, HardState, Message, Snapshot};
 
 use crate::event::Ticket;
+use crate::node::MemberWithoutV2;
 
 /// An action for the caller to carry out. Actions for one receiver must reach it in order; receivers are independent
 /// of each other.
@@ -32,6 +33,8 @@ pub enum Action {
     FetchVersions,
     /// Ask the members about their links, and return the result with [`crate::Event::LinksChecked`].
     CheckLinks(autopilot::links::LinkCheck),
+    /// Save this list, and after a restart pass each of its members to the node with [`crate::Event::PeerSeen`].
+    RememberMembersWithoutV2(Vec<MemberWithoutV2>),
     /// The cluster knows the member's name and client URLs, so the member is ready to serve.
     Published,
     /// For the applier: stream the state, sealed at its applied index, to this peer. An
@@ -89,6 +92,8 @@ pub enum NodeResponse {
     Failed(ClientError),
     /// The proposal will never be applied, so its requester may propose it again.
     Lost,
+    /// The request of the v2 API was not proposed, because this member could not apply it.
+    V2Refused(MemberWithoutV2),
     /// The conf change was applied, and raft has adopted it.
     ConfChanged(Result<state::ApplyResponse, state::ApplyError>),
     /// The lease was renewed for this many seconds; `None` if it is unknown (reported to the client as TTL 0).

@@ -96,6 +96,8 @@ pub enum Event {
     PeerShortcuts { peer: u64, are_agreed: bool },
     /// A peer has opened the stream on which it takes this member's messages, or with `None` that stream has ended.
     PeerStream { peer: u64, opened_by: Option<proto::peer::Program> },
+    /// A request or response of a peer has shown its version, and perhaps its program.
+    PeerSeen { peer: u64, program: proto::peer::Program, version: Version },
     /// The result of [`crate::Action::CheckLinks`]. There is none while the autopilot is paused.
     LinksChecked(Box<autopilot::links::LinkReports>),
     /// The peer refuses connections after a stream was open, so its process has ended.
@@ -224,6 +226,8 @@ pub struct AppliedBatch {
     pub has_alarm: bool,
     /// Whether there are v2 keys with a TTL.
     pub v2_ttl_keys: bool,
+    /// The index of the last entry of the v2 API that this process has applied; 0 if there was none.
+    pub last_v2_index: u64,
     /// The compacted revision of the store after the batch.
     pub compact_revision: i64,
     /// The auth revision if authentication is enabled.

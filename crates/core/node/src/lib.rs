@@ -45,7 +45,7 @@ pub use event::{
 pub use ids::{RequestIds, cluster_id, member_id};
 pub use log_reader::{LogRead, LogReader};
 pub use log_writer::{LogError, LogWriter};
-pub use node::{InitialLog, Node, NodeInit, Status};
+pub use node::{InitialLog, MemberWithoutV2, Node, NodeInit, Status};
 pub use purger::{Purged, Purger};
 pub use settings::SettingsReader;
 pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver, received_dbs};

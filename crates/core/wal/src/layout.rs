@@ -85,6 +85,7 @@ names! {
     LOST_ENTRIES: Member, "lost-entries", Quorate, "a mark that a leader has shown the log to lack acknowledged entries";
     DISPUTED_REMOVAL: Member, "disputed-removal", Quorate, "a mark that the other members disagree about this member's removal";
     ARCHIVE_TIMES: Member, "archive-times", Quorate, "the times of changes that are not archived yet";
+    MEMBERS_WITHOUT_V2: Member, "members-without-v2", Quorate, "the members that were last seen to run etcd 3.6 or later";
     STARTS: Member, "starts", Quorate, "how the last processes have ended";
     OLD_REPAIR: Member, "repair", Quorate, "a database that Quorate 0.2.0 has fetched for a repair; a start sets it aside";
     DB: Snap, "db", Etcd, "the database";

@@ -44,6 +44,9 @@ pub trait Host: Send + Sync + 'static {
     /// A proposal with a term is sent only on such a stream, and only if its program takes it. Otherwise it is lost.
     fn stream(&self, _peer: u64, _opened_by: Option<proto::peer::Program>) {}
 
+    /// Reports the version that a member has named in a request or a response, and the program that this has shown.
+    fn seen(&self, _peer: u64, _program: proto::peer::Program, _version: Version) {}
+
     /// Reports that a member whose stream was open now refuses connections at all its URLs. Usually its process has
     /// ended.
     fn process_ended(&self, peer: u64);

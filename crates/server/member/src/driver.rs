@@ -9,7 +9,7 @@ use super::replies::{PendingReplies, Reply};
 use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
 use node::loops::{DriverOutput, End, LogMessage, OldLogMessage, flush_node};
-use node::{Event, LinkCheck, Node, Role, Status, VersionReport};
+use node::{Event, LinkCheck, MemberWithoutV2, Node, Role, Status, VersionReport};
 use nonpoison::Mutex;
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
@@ -58,6 +58,7 @@ pub struct DriverLinks {
     pub phase: watch::Sender<Phase>,
     /// The current leader; 0 if there is none.
     pub leader: watch::Sender<u64>,
+    pub members_without_v2: watch::Sender<Vec<MemberWithoutV2>>,
     pub transport: Transport,
     pub inbox: Inbox,
     pub metrics: Arc<Metrics>,
@@ -214,6 +215,9 @@ fn deliver(output: &mut DriverOutput, links: &DriverLinks) {
     }
     if let Some(check) = output.link_check.take() {
         links.status.link_check.send_replace(Some(check));
+    }
+    if let Some(members) = output.members_without_v2.take() {
+        links.members_without_v2.send_replace(members);
     }
     if std::mem::take(&mut output.needs_versions) {
         let inbox = links.inbox.clone();

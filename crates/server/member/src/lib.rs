@@ -21,6 +21,7 @@ pub mod leader_jobs;
 mod learner_questions;
 pub mod limits;
 mod log_writer;
+mod members_without_v2;
 pub mod monitor;
 mod old_log;
 mod outbox;

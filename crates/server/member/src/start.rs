@@ -83,7 +83,7 @@ impl Member {
         let (phase, phase_seen) = watch::channel(Phase::Starting);
         let (leader, leader_seen) = watch::channel(0);
         let version = options::version(config.compat_version);
-        let BootedMember { node, log_writer, mut applier, reader, ids, member_id, cluster_id, .. } = booted;
+        let BootedMember { mut node, log_writer, mut applier, reader, ids, member_id, cluster_id, .. } = booted;
         let (log_reader, purger, wal_dir) = (booted.log_reader, booted.purger, booted.dir.wal().to_owned());
         let gauges = Arc::new(Gauges::default());
         let auth = Authentication::start(config, tokens, &reader.view())?;
@@ -104,6 +104,7 @@ impl Member {
         let (to_committer, commit_queue) = mpsc::channel();
         let (to_old_log, old_log_queue) = mpsc::channel();
         let status = SharedStatus::new(node.status());
+        let members_without_v2 = crate::members_without_v2::start(&booted.dir, &mut node, clock.now(), &transport);
         let identity = proto::etcdserverpb::Metadata { node_id: member_id, cluster_id };
         let driver_links = driver::DriverLinks {
             log: to_log.clone(),
@@ -113,6 +114,7 @@ impl Member {
             status: status.clone(),
             phase,
             leader,
+            members_without_v2,
             transport: transport.clone(),
             inbox: inbox.clone(),
             metrics: metrics.clone(),

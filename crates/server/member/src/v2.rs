@@ -7,7 +7,7 @@ use super::applier::ApplierItem;
 use super::handle::MemberHandle;
 use super::replies::{PendingReplies, Reply};
 use integrity::RequestKind;
-use node::{Applier, ProposalKind, Ticket};
+use node::{Applier, MemberWithoutV2, NodeResponse, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::V2Request;
 use state::v2::{ErrorCode, Event, V2Error, V2Response as V2Reply, WatchId, encode_request};
@@ -125,6 +125,16 @@ fn failed(error: ClientError) -> V2Error {
     internal(error.text())
 }
 
+fn refused_because_of(MemberWithoutV2 { id, version, is_certain }: MemberWithoutV2) -> V2Error {
+    let runs = if is_certain { "was last seen to run" } else { "may run" };
+    let cause = format!(
+        "member {id:x} {runs} etcd {}.{}, which exits if it gets a v2 write or quorum read; \
+         switch that member to Quorate, remove it, or use the v3 API",
+        version.major, version.minor
+    );
+    V2Error { code: ErrorCode::Unavailable, cause, index: 0 }
+}
+
 impl MemberHandle {
     /// Proposes a request of the v2 API, whose id is set here, and waits until it is applied.
     pub async fn propose_v2(&self, request: V2Request) -> Result<Arc<Event>, V2Error> {
@@ -135,6 +145,7 @@ impl MemberHandle {
             Ok(Reply::Applied(Ok(ApplyResponse::V2(V2Reply::Event(event))))) => Ok(event),
             Ok(Reply::Applied(Err(ApplyError::V2(refusal)))) => Err(refusal),
             Ok(Reply::Applied(Err(other))) => Err(internal(other.to_string())),
+            Ok(Reply::Node(NodeResponse::V2Refused(member))) => Err(refused_because_of(member)),
             Ok(_) => Err(internal("etcdserver: unexpected type of response")),
             Err(error) => Err(failed(error)),
         }

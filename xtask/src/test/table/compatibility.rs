@@ -85,6 +85,9 @@ pub fn mixed_clusters() -> Vec<Suite> {
                 Shared,
                 "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",
             ),
+        suite("entries", "each release of etcd applies every kind of log entry that Quorate proposes beside it")
+            .short(Shared, "tests/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7}")
+            .full(Shared, "tests/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --full"),
         suite("trial", "a learner of Quorate compares and archives the data of etcd's members, which don't notice it")
             .needs(&[Program("curl"), Program("openssl")])
             .short(Shared, "tests/trial/run --ours {checked} {3.5} {3.6} {3.7}")

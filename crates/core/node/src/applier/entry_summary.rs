@@ -49,6 +49,11 @@ pub(super) fn summarize(entry: &Entry) -> EntrySummary {
     }
 }
 
+/// Whether this is the data of an entry of the v2 API: a write, a quorum read or the time for expiry.
+pub(crate) fn is_v2_key_request(data: &[u8]) -> bool {
+    peek_fields(data).is_some_and(|summary| summary.v2 == V2Form::Keys)
+}
+
 fn peek_fields(mut data: &[u8]) -> Option<EntrySummary> {
     let mut summary = EntrySummary::default();
     while !data.is_empty() {

@@ -33,6 +33,7 @@ use wal::{MemberDir, SnapFiles};
 use self::commit::CommitScheduler;
 pub use self::commit::{BatchIntervals, CommitJob, CommitResult};
 use self::effects::DelayedReplies;
+pub(crate) use self::entry_summary::is_v2_key_request;
 use self::entry_summary::summarize;
 use self::install::lease_changes;
 pub use self::learner_question::LearnerQuestion;
@@ -152,6 +153,8 @@ pub struct Applier {
     unrecorded_snapshot: Option<(u64, Version)>,
     /// Whether the log still contains v2 requests that crash members of etcd 3.6 and later.
     log_has_v2_requests: bool,
+    /// See [`AppliedBatch::last_v2_index`].
+    last_v2_index: u64,
     observer: Box<dyn Observer>,
     /// For the requests of this member.
     response_mode: ResponseMode,
@@ -179,6 +182,7 @@ impl Applier {
             newest_unsealed: log_needs,
             unrecorded_snapshot: None,
             log_has_v2_requests: false,
+            last_v2_index: 0,
             observer: Box::new(observer::NoopObserver),
             response_mode: ResponseMode::Full,
             take_v2_events: Vec::new(),
@@ -391,6 +395,7 @@ impl Applier {
         applied.term = self.state.applied().term;
         fill_applied(&mut applied, &self.state, &view, batch.members_changed);
         applied.log_outdated = self.compact_v2_requests();
+        applied.last_v2_index = self.last_v2_index;
         if out.events.is_some() || !applied.leases.is_empty() {
             self.commits.timer.note_write(now.monotonic);
         }

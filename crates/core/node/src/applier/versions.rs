@@ -25,6 +25,9 @@ impl Applier {
             self.newest_entry = self.newest_entry.max(required);
             self.newest_unsealed = self.newest_unsealed.max(required);
         }
+        if peek.v2 == V2Form::Keys {
+            self.last_v2_index = entry.index;
+        }
         self.log_has_v2_requests |= match peek.v2 {
             V2Form::None => false,
             // The entry was proposed before its proposer learned about the new version.

@@ -3,7 +3,7 @@
 use proto::raftpb::Message;
 
 use super::{ApplierMessage, LogMessage};
-use crate::{Action, LinkCheck, LogRead, Node, NodeResponse, Now, Role, Ticket};
+use crate::{Action, LinkCheck, LogRead, MemberWithoutV2, Node, NodeResponse, Now, Role, Ticket};
 
 /// What the [`Action`]s of one iteration of the driver's loop ask for. The caller must drain all fields. It may then
 /// reuse the value, which saves allocations.
@@ -22,6 +22,8 @@ pub struct DriverOutput {
     pub link_check: Option<LinkCheck>,
     /// See [`Action::FetchVersions`].
     pub needs_versions: bool,
+    /// See [`Action::RememberMembersWithoutV2`].
+    pub members_without_v2: Option<Vec<MemberWithoutV2>>,
     /// See [`Action::Published`].
     pub is_published: bool,
     pub end: Option<End>,
@@ -92,6 +94,7 @@ impl DriverOutput {
             Action::ReadReady(tickets) => self.reads.extend(tickets),
             Action::CheckLinks(check) => self.link_check = Some(check),
             Action::FetchVersions => self.needs_versions = true,
+            Action::RememberMembersWithoutV2(members) => self.members_without_v2 = Some(members),
             Action::Published => self.is_published = true,
             Action::Stopped { removed } => {
                 self.log.push(LogMessage::Close);

@@ -12,6 +12,7 @@ use super::leadership::Leadership;
 use super::log_queue::LogQueue;
 use super::peers::Peers;
 use super::raft_core::RaftCore;
+use super::v2_support::V2Support;
 use crate::action::{Action, LogBatch, NodeResponse};
 use crate::config::Config;
 use crate::event::{AppliedBatch, Ticket};
@@ -33,6 +34,7 @@ pub(super) struct Context {
     pub applied: AppliedBatch,
     pub members: Arc<Vec<Member>>,
     pub peers: Peers,
+    pub v2_support: V2Support,
     pub leadership: Leadership,
     pub health: Health,
     pub phase: Phase,

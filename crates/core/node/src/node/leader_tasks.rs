@@ -5,6 +5,7 @@ use state::Version;
 
 use super::context::Context;
 use super::proposals::Proposer;
+use super::v2_support::members_without_v2;
 use super::versions::{self, VersionDiscovery};
 use crate::compactor::Compactor;
 use crate::event::{ProposalKind, VersionReport};
@@ -64,11 +65,13 @@ pub(super) fn check_compaction(cx: &mut Context, proposer: &mut Proposer, compac
     }
 }
 
-/// Proposes the current time, so that v2 keys with a TTL expire. From cluster version 3.6 on, this entry crashes members
-/// of etcd, so it is then only written if the v2 API is enabled on this member.
+/// Proposes the current time, so that v2 keys with a TTL expire. From cluster version 3.6 on, etcd can't start on a log
+/// with this entry, so it is then only written if the v2 API is enabled on this member.
 pub(super) fn sync_v2(cx: &mut Context, proposer: &mut Proposer, discovery: &VersionDiscovery, unix_millis: u64) {
     let is_allowed = cx.config.serves_v2 || requests::in_v2_form(discovery.proposal_version(cx));
-    if cx.is_current_leader() && cx.applied.v2_ttl_keys && is_allowed {
+    // Entries of earlier terms may add members.
+    let can_all_apply = cx.has_applied_current_term() && members_without_v2(cx).next().is_none();
+    if cx.is_current_leader() && cx.applied.v2_ttl_keys && is_allowed && can_all_apply {
         let id = cx.ids.next();
         let nanos = i64::try_from(unix_millis).unwrap_or(i64::MAX).saturating_mul(1_000_000);
         proposer.propose_as_leader(cx, vec![(id, requests::v2_sync(id, nanos))], ProposalKind::Client);

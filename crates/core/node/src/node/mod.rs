@@ -40,6 +40,7 @@ mod timers;
 mod transfers;
 mod unapplied_entries;
 mod unapplied_leases;
+mod v2_support;
 mod versions;
 mod wake;
 
@@ -71,6 +72,8 @@ use self::snapshots::Snapshots;
 pub use self::status::Status;
 use self::timers::Timers;
 use self::transfers::Transfers;
+pub use self::v2_support::MemberWithoutV2;
+use self::v2_support::V2Support;
 use self::versions::VersionDiscovery;
 use crate::action::{Action, LogBatch, NodeResponse};
 use crate::compactor::Compactor;
@@ -142,6 +145,7 @@ impl Node {
             log: LogQueue::new(hard_state.commit, config.unsynced_bytes_max),
             members: applied.members.clone().unwrap_or_default(),
             peers: Peers::default(),
+            v2_support: V2Support::default(),
             leadership: Leadership::new(),
             health: Health::default(),
             phase: Phase::Running,
@@ -219,6 +223,7 @@ impl Node {
                 cx.peers.set_stream(peer, opened_by, now);
                 cx.peers.set_members(cx.id, &cx.members);
             }
+            Event::PeerSeen { peer, program, version } => v2_support::peer_seen(cx, peer, program, version),
             Event::LinksChecked(reports) => {
                 if let Some(target) = self.link_checks.finish(cx, &reports) {
                     self.hand_over(target);
@@ -299,7 +304,7 @@ impl Node {
             MessageType::MsgProp if has_conf_change(&message) => {
                 self.conf_changes.step(cx, proposer, &self.autopilot, message);
             }
-            MessageType::MsgProp => proposer.add_forwarded(message),
+            MessageType::MsgProp => proposer.add_forwarded(cx, message),
             MessageType::MsgTransferLeader => {
                 // Raft takes no proposals during a transfer.
                 proposer.flush(cx);
@@ -332,6 +337,8 @@ impl Node {
         self.cx.peers.connections.set(peer, connected, self.cx.now);
         if connected {
             self.conf_changes.learner_limit.peer_connected(peer);
+        } else {
+            self.cx.v2_support.peer_disconnected(peer);
         }
         self.elections.advance_first_election(&mut self.cx);
     }

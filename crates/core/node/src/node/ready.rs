@@ -3,10 +3,10 @@
 
 use proto::raftpb::{Entry, Message, MessageType};
 
-use super::Node;
 use super::context::Context;
 use super::log_queue::{InFlightBatch, PersistOutcome};
 use super::raft_core::{PersistRequest, RaftOutput, RoleChange};
+use super::{Node, v2_support};
 use crate::action::{Action, ApplyBatch};
 use crate::event::{AppliedBatch, Persisted};
 
@@ -173,6 +173,7 @@ impl Node {
             self.timers.check_versions_now();
         }
         compact_log(&mut self.cx);
+        v2_support::drop_v2_entries(&mut self.cx);
         if is_log_outdated {
             // Older entries would crash a member that joins with the cluster's version. After a downgrade, that is the
             // entry that raised the version. After an upgrade, it is any v2 request.

@@ -45,6 +45,7 @@ codes! {
     RefreshValue = 211, 400, "Value provided on refresh";
     RefreshTtlRequired = 212, 400, "A TTL must be provided on refresh";
     RaftInternal = 300, 500, "Raft Internal Error";
+    Unavailable = 300, 503, "Raft Internal Error";
     LeaderElect = 301, 500, "During Leader Election";
     WatcherCleared = 400, 400, "watcher is cleared due to etcd recovery";
     EventIndexCleared = 401, 400, "The event in requested index is outdated and cleared";

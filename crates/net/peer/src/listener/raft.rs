@@ -124,7 +124,9 @@ fn open_stream(context: &RequestContext, request: &HeaderMap, rest: &str) -> Res
         return refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
     shared.host.shortcuts(from, headers::text(request, headers::SHORTCUTS) == "1");
-    Ok(response::stream(peer.open_stream(kind, context.connection.clone(), headers::program(request))))
+    peer.report_seen(request);
+    let response = response::stream(peer.open_stream(kind, context.connection.clone(), headers::program(request)));
+    Ok(response::with_header(response, headers::BOUND_PROPOSALS, 1.into()))
 }
 
 /// Handles `POST /raft`.
@@ -138,6 +140,10 @@ async fn try_receive(context: &RequestContext, request: &HeaderMap, body: Incomi
     let shared = &context.shared;
     check_compatibility(shared, request)?;
     add_sender(context, request);
+    // A new member opens no stream until it has entries, which must be ones that it can apply.
+    if let Some(peer) = headers::read_id(request, headers::SERVER_FROM).and_then(|from| shared.member(from)) {
+        peer.report_seen(request);
+    }
     let failed = |text: &str| {
         shared.observer.received_failure(Sender::Address(&context.address));
         response::text(StatusCode::BAD_REQUEST, text)

@@ -244,6 +244,13 @@ impl Peer {
         self.shared.host.unreachable(self.id);
     }
 
+    /// Reports what the headers of its request or response show about the peer.
+    pub fn report_seen(&self, headers: &http::HeaderMap) {
+        if let Some((program, version)) = crate::wire::headers::seen(headers) {
+            self.shared.host.seen(self.id, program, version);
+        }
+    }
+
     /// Accepts a stream that the peer has opened.
     pub fn open_stream(
         self: &Arc<Peer>,

@@ -130,7 +130,6 @@ async fn dial(peer: &Peer, kind: StreamKind) -> Result<Incoming, StreamError> {
     let mut headers = headers::sender_headers(&config.identity);
     headers.insert(headers::RAFT_TO, headers::id(peer.id));
     headers.insert(headers::SHORTCUTS, 1.into());
-    headers.insert(headers::BOUND_PROPOSALS, 1.into());
     let body = Empty::new().map_err(|never| match never {}).boxed_unsync();
     let Dialing { timeout: dial_timeout, read_timeout, write_timeout, .. } = config.dialing;
     let timeout = dial_timeout + read_timeout;
@@ -161,6 +160,7 @@ async fn check_response(peer: &Peer, response: Response<Incoming>) -> Result<Inc
             return Err(StreamError::Refused(status, text));
         }
     }
+    peer.report_seen(response.headers());
     match peer_version(response.headers()) {
         Some(version) if version >= config.identity.version.minor_line() => Ok(response.into_body()),
         Some(version) if (VERSION_MIN..=VERSION_MAX).contains(&version) => Ok(response.into_body()),

@@ -18,7 +18,8 @@ pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const REQUESTS_AHEAD: HeaderName = HeaderName::from_static("x-quorate-requests-ahead");
 /// Not part of etcd's protocol. A request for a stream has the value 1 if its sender agrees to raft's shortcuts.
 pub(crate) const SHORTCUTS: HeaderName = HeaderName::from_static("x-quorate-shortcuts");
-/// Not part of etcd's protocol. A request for a stream has the value 1 if its sender is [`Program::Current`].
+/// Not part of etcd's protocol. A request for a stream has the value 1 if its sender is [`Program::Current`]. Other
+/// requests to `/raft`, and the response that opens a stream, may have it too.
 pub(crate) const BOUND_PROPOSALS: HeaderName = HeaderName::from_static("x-quorate-bound-proposals");
 /// Only makes a probe and its response large.
 pub(crate) const PADDING: HeaderName = HeaderName::from_static("x-quorate-padding");
@@ -32,6 +33,7 @@ pub(crate) fn sender_headers(identity: &Identity) -> HeaderMap {
     headers.insert(SERVER_VERSION, version(identity.version));
     headers.insert(MIN_CLUSTER, version(MIN_CLUSTER_VERSION));
     headers.insert(CLUSTER_ID, id(identity.cluster));
+    headers.insert(BOUND_PROPOSALS, 1.into());
     // Peer URLs are valid header values, because they were validated when they were set. They need not be ASCII.
     if let Ok(urls) = HeaderValue::from_bytes(identity.peer_urls.join(",").as_bytes()) {
         headers.insert(PEER_URLS, urls);
@@ -67,7 +69,7 @@ const EARLY_QUORATE_VERSIONS: [&str; 8] = ["3.4.0", "3.4.45", "3.5.0", "3.5.37",
 
 /// What has sent this request for a stream.
 pub(crate) fn program(request: &HeaderMap) -> Program {
-    let is_of_go = text(request, USER_AGENT).starts_with("Go-http-client/") && text(request, ACCEPT_ENCODING) == "gzip";
+    let is_of_go = is_from_go(request) && text(request, ACCEPT_ENCODING) == "gzip";
     let is_foreign = |name: &HeaderName| {
         name == VIA
             || name == FORWARDED
@@ -83,6 +85,23 @@ pub(crate) fn program(request: &HeaderMap) -> Program {
     } else {
         Program::Unknown
     }
+}
+
+/// What the headers of a request or response show about their sender. Unlike [`program`], it takes each request for a
+/// stream from Go's client for one of etcd, even behind a proxy: to overlook such a member is the dangerous mistake here.
+pub(crate) fn seen(headers: &HeaderMap) -> Option<(Program, Version)> {
+    let program = if text(headers, BOUND_PROPOSALS) == "1" {
+        Program::Current
+    } else if is_from_go(headers) && headers.contains_key(RAFT_TO) {
+        Program::Etcd
+    } else {
+        Program::Unknown
+    };
+    Some((program, read_version(headers, SERVER_VERSION)?))
+}
+
+fn is_from_go(request: &HeaderMap) -> bool {
+    text(request, USER_AGENT).starts_with("Go-http-client/")
 }
 
 /// Encodes an ID.
@@ -154,6 +173,18 @@ mod tests {
         let doubts =
             [(USER_AGENT, ""), (SHORTCUTS, "1"), (VIA, "x"), (SERVER_VERSION, "3.7.1"), (SERVER_VERSION, "3.8.0")];
         assert_eq!(doubts.map(with), [Program::Unknown; 5]);
+    }
+
+    #[test]
+    fn etcd_is_seen_behind_a_proxy_and_with_any_version() {
+        let seen_in = |pairs: &[(HeaderName, &'static str)]| {
+            let pairs = pairs.iter().cloned().chain([(SERVER_VERSION, "3.7.1")]);
+            seen(&pairs.map(|(name, value)| (name, HeaderValue::from_static(value))).collect()).unwrap().0
+        };
+        let go = (USER_AGENT, "Go-http-client/1.1");
+        assert_eq!(seen_in(&[go.clone(), (RAFT_TO, "1"), (VIA, "x")]), Program::Etcd);
+        assert_eq!(seen_in(&[go.clone(), (RAFT_TO, "1"), (BOUND_PROPOSALS, "1")]), Program::Current);
+        assert_eq!([seen_in(&[go]), seen_in(&[(RAFT_TO, "1")])], [Program::Unknown; 2]);
     }
 
     #[test]

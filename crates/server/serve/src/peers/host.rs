@@ -101,6 +101,10 @@ impl ::peer::Host for Host {
         self.inbox.send(Event::PeerStream { peer, opened_by });
     }
 
+    fn seen(&self, peer: u64, program: proto::peer::Program, version: Version) {
+        self.inbox.send(Event::PeerSeen { peer, program, version });
+    }
+
     fn process_ended(&self, peer: u64) {
         self.inbox.send(Event::PeerProcessEnded { peer });
     }

@@ -161,9 +161,7 @@ impl Cluster {
             let at = (self.pinned + turn) % count;
             let fault = match self.transport.send(&self.endpoints[at], request, deadline).await {
                 None => return Err(RequestError::DeadlineExceeded),
-                Some(Ok(response)) if response.status.is_server_error() => {
-                    server_fault(&self.endpoints[at], response.status)
-                }
+                Some(Ok(response)) if response.status.is_server_error() => server_fault(&self.endpoints[at], &response),
                 Some(Ok(response)) => {
                     self.pinned = at;
                     return Ok(response);
@@ -191,8 +189,12 @@ fn shuffled(mut endpoints: Vec<Url>) -> Vec<Url> {
     endpoints
 }
 
-fn server_fault(endpoint: &Url, status: StatusCode) -> Fault {
-    Fault::answered(match status {
+fn server_fault(endpoint: &Url, response: &HttpResponse) -> Fault {
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    Fault::answered(match response.status {
+        StatusCode::SERVICE_UNAVAILABLE if let Some(cause) = body["cause"].as_str() => {
+            format!("client: etcd member {endpoint} refuses the request: {cause}")
+        }
         StatusCode::INTERNAL_SERVER_ERROR | StatusCode::SERVICE_UNAVAILABLE => {
             format!("client: etcd member {endpoint} has no leader")
         }

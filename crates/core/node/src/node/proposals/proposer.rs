@@ -15,6 +15,7 @@ use crate::node::context::Context;
 use crate::node::log_queue::Size;
 use crate::node::pace::Pace;
 use crate::node::peers::Stream;
+use crate::node::v2_support::member_that_cannot_apply;
 
 /// How many committed entries may be unapplied before requests are refused.
 const APPLY_LAG_MAX: u64 = 5000;
@@ -54,6 +55,8 @@ impl Proposer {
             cx.fail(proposal.ticket, ClientError::Stopped);
         } else if is_too_large(cx, &proposal.data) {
             cx.fail(proposal.ticket, ClientError::RequestTooLarge);
+        } else if let Some(member) = member_that_cannot_apply(cx, &proposal.data) {
+            cx.reply(proposal.ticket, NodeResponse::V2Refused(member));
         } else if self.is_overloaded(cx, proposal.kind) {
             self.fail(cx, proposal.ticket, ClientError::RequestTooManyRequests);
         } else if cx.leadership.leader() == 0 {
@@ -90,8 +93,14 @@ impl Proposer {
         true
     }
 
-    /// Adds the proposals that a follower has forwarded to the next round.
-    pub fn add_forwarded(&mut self, message: Message) {
+    /// Adds the proposals that a follower has forwarded to the next round. The follower may run another release, or not
+    /// have seen all members, so it may have sent entries that one of them can't apply. Those time out.
+    pub fn add_forwarded(&mut self, cx: &Context, mut message: Message) {
+        let count = message.entries.len();
+        message.entries.retain(|entry| member_that_cannot_apply(cx, &entry.data).is_none());
+        if message.entries.is_empty() && count > 0 {
+            return;
+        }
         self.pace.add_bytes(message.entries.iter().map(|entry| entry.data.len()).sum());
         self.forwarded.push(message);
     }

@@ -402,6 +402,7 @@ impl ScriptRunner {
                 Action::RoleChanged { role, term, leader } => format!("role {role:?} term={term} leader={leader}"),
                 Action::CheckLinks(check) => format!("check-links {:?}", check.suspects),
                 Action::FetchVersions => "ask-versions".into(),
+                Action::RememberMembersWithoutV2(members) => format!("remember {members:?}"),
                 Action::Published => "published".into(),
                 Action::SendSnapshot(message) => format!("snapshot to {}", message.to),
                 Action::ReadLog(read) => format!("read log {}..={} for {}", read.first, read.applied.0, read.peer),

@@ -13,6 +13,7 @@ mod links;
 mod log;
 mod slow_disk;
 mod timeouts;
+mod v2_support;
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ use state::Version;
 use crate::action::Action;
 use crate::event::VersionReport;
 use crate::node::context::Context;
+use crate::node::v2_support::members_without_v2;
 use crate::node::versions;
 use crate::requests;
 
@@ -38,7 +39,10 @@ impl VersionDiscovery {
 
     /// The version that determines the format of proposals.
     pub fn proposal_version(&self, cx: &Context) -> Version {
-        known_cluster_version(cx).or(self.lowest).unwrap_or(cx.config.compat.minor_line())
+        let version = known_cluster_version(cx).or(self.lowest).unwrap_or(cx.config.compat.minor_line());
+        // A member of etcd without the v2 API writes the newer format itself, so all others must be able to read that.
+        let needs_v3_form = members_without_v2(cx).any(|member| member.is_certain);
+        if needs_v3_form { version.max(Version::V3_6) } else { version }
     }
 
     /// Returns whether [`Self::proposal_version`] is reliable. If it is not, asks the members for their versions.
