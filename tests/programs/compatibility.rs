@@ -1,6 +1,6 @@
 //! Details that other people's clients and tools rely on.
 
-use crate::common::{Server, etcdctl};
+use crate::common::{Server, etcdctl, http};
 use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, connect_to, frame, head_of, message, reads};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};
@@ -32,6 +32,30 @@ async fn the_role_root_lists_its_grants_before_3_6() {
         etcdctl(server.port, &["role", "grant-permission", "root", "read", "a"]).expect("granted");
         let role = etcdctl(server.port, &["role", "get", "root", "-w", "json"]).expect("a role");
         assert!(role.contains(permissions), "{release}: {role}");
+    }
+}
+
+#[tokio::test]
+async fn the_variable_for_the_version_holds_beside_a_file_until_the_directory_is_newer() {
+    let scratch = TempDir::new("compat-beside-file");
+    let (file, port) = (scratch.path().join("etcd.yml"), free_ports(2));
+    let (client, peer) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
+    let urls = format!("listen-client-urls: {client}\nadvertise-client-urls: {client}\nlisten-peer-urls: {peer}");
+    // The database is not written before the kill, so only the log has the version.
+    std::fs::write(&file, format!("data-dir: data\nbackend-batch-interval: 1h\n{urls}")).expect("written");
+    for (variable, version, is_ignored) in
+        [("3.5", "3.5", false), ("3.5", "3.5", false), ("", "3.7", false), ("3.5", "3.7", true)]
+    {
+        let mut command = testkit::process::command(env!("CARGO_BIN_EXE_etcd"));
+        command.arg("--config-file").arg(&file).env("ETCD_COMPAT_VERSION", variable).current_dir(scratch.path());
+        let log = scratch.path().join("log");
+        let server =
+            testkit::server::Server::start(&mut command, &log, testkit::server::Scheme::Http, port).expect("a start");
+        let wanted = format!(r#""etcdcluster":"{version}.0""#);
+        testkit::eventually(&wanted, || http(port, "GET", "/version").1.contains(&wanted));
+        assert!(http(port, "GET", "/version").1.contains(&format!(r#""etcdserver":"{version}."#)));
+        assert_eq!(server.log().contains("ignored ETCD_COMPAT_VERSION"), is_ignored);
+        server.kill().expect("killed");
     }
 }
 

@@ -1,16 +1,19 @@
 //! Loads the [`Config`] from arguments, variables and files. On failure, says how the program must exit.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub use gotext::io_error_text as go_io_text;
+use state::Version;
+use wal::MemberDir;
 
 use super::flags;
 use super::flags::renamed_flags;
 use super::flags::settings::Settings;
 use super::sources::quoted::{self, Quoted};
 use super::sources::wrappers::WrapperVariables;
-use super::sources::{env, file, goflag, host};
+use super::sources::{env, file, goflag, host, misplaced};
 use super::{Config, ConfigError, LogConfig, build, number, validate};
 
 /// The level of a log message.
@@ -91,6 +94,11 @@ pub trait Source {
     /// Reports whether the directory has the data or the log of a member.
     fn has_data(&mut self, dir: &Path) -> bool {
         quoted::has_data(dir)
+    }
+    /// See [`datadir::boot::stored_version`].
+    fn stored_version(&mut self, dir: &MemberDir) -> Option<Version> {
+        let disk: Arc<dyn disk::Disk> = Arc::new(disk::RealDisk);
+        datadir::boot::stored_version(&disk, dir)
     }
 }
 
@@ -181,7 +189,7 @@ fn read(
         quoted = Quoted::new(variables, &settings);
         env::apply(variables, wrappers, &mut settings, notices)?;
     } else {
-        settings = from_file(&path, source, notices)?;
+        settings = from_file(&path, &Beside { command_line: &settings, variables, wrappers }, source, notices)?;
     }
     renamed_flags::apply(&mut settings, notices)?;
     let mut config =
@@ -192,14 +200,31 @@ fn read(
     Ok(run(config, &quoted, source))
 }
 
-/// With a file, flags and variables have no effect.
-fn from_file(path: &str, source: &mut dyn Source, notices: &mut Vec<Notice>) -> Result<Settings, Failure> {
+/// What is given beside a configuration file.
+struct Beside<'a> {
+    command_line: &'a Settings,
+    variables: &'a [(String, String)],
+    wrappers: WrapperVariables,
+}
+
+/// With a file, no flag or variable has an effect, except `--compat-version`.
+fn from_file(
+    path: &str,
+    beside: &Beside<'_>,
+    source: &mut dyn Source,
+    notices: &mut Vec<Notice>,
+) -> Result<Settings, Failure> {
     let text = source.read(path).map_err(|e| {
         let is_open = matches!(e.kind(), io::ErrorKind::IsADirectory | io::ErrorKind::InvalidData);
         let verb = if is_open { "read" } else { "open" };
         Failure::verify(format!("{verb} {path}: {}", go_io_text(&e)))
     })?;
     let mut settings = Settings::defaults();
+    if let Some(version) = compat_beside_file(&text, beside, source, notices)? {
+        let invalid =
+            |why| Failure::verify(format!("invalid value {} for ETCD_COMPAT_VERSION: {why}", number::quote(&version)));
+        settings.set(flags::COMPAT_VERSION.index, &version).map_err(invalid)?;
+    }
     let unknown = file::apply(&text, &mut settings)?;
     for (index, row) in flags::table::FLAGS.iter().enumerate() {
         let value = settings.text_at(index).unwrap_or_default();
@@ -210,7 +235,60 @@ fn from_file(path: &str, source: &mut dyn Source, notices: &mut Vec<Notice>) -> 
                    ignored if provided";
     notices.push(Notice::new(Severity::Info, message).with("path", path));
     notices.extend(unknown.iter().map(|key| unrecognized_key(key)));
+
+    let has_effect = |index: usize| beside.wrappers.unmet_need(index).is_none();
+    let given = misplaced::in_file(&text).into_iter().chain(misplaced::in_flags(beside.command_line));
+    let given = given.chain(misplaced::in_variables(beside.variables, has_effect));
+    let refusals = misplaced::refusals(given, &settings, source.has_data(&data_dir(&settings)));
+    if !refusals.is_empty() {
+        return Err(Failure::verify(format!(
+            "the member would run without a setting that {path} lacks: {}",
+            refusals.join("; ")
+        )));
+    }
     Ok(settings)
+}
+
+/// The value of `--compat-version` or its variable, unless the file has its own.
+fn compat_beside_file(
+    text: &str,
+    beside: &Beside<'_>,
+    source: &mut dyn Source,
+    notices: &mut Vec<Notice>,
+) -> Result<Option<String>, Failure> {
+    let mut in_file = Settings::defaults();
+    file::apply(text, &mut in_file)?;
+    if in_file.is_given(flags::COMPAT_VERSION) {
+        return Ok(None);
+    }
+    if beside.command_line.is_given(flags::COMPAT_VERSION) {
+        return Ok(Some(beside.command_line.get(flags::COMPAT_VERSION).to_owned()));
+    }
+    let Some(value) = env::compat_variable(beside.variables) else { return Ok(None) };
+    // The packages write the variable when they replace etcd, and a directory may have been upgraded in spite of it.
+    let wal_dir = Some(Path::new(in_file.get(flags::WAL_DIR))).filter(|dir| !dir.as_os_str().is_empty());
+    let stored = source.stored_version(&MemberDir::new(&data_dir(&in_file), wal_dir));
+    if let Some(stored) =
+        stored.filter(|stored| value.parse().is_ok_and(|wanted: Version| wanted < stored.minor_line()))
+    {
+        let message = "ignored ETCD_COMPAT_VERSION, because the data directory already has a later version";
+        notices.push(
+            Notice::new(Severity::Warn, message).with("value", value).with("cluster-version", &stored.to_string()),
+        );
+        return Ok(None);
+    }
+    Ok(Some(value.to_owned()))
+}
+
+fn data_dir(settings: &Settings) -> PathBuf {
+    match settings.get(flags::DATA_DIR) {
+        "" => default_data_dir(settings.get(flags::NAME)),
+        given => given.into(),
+    }
+}
+
+fn default_data_dir(name: &str) -> PathBuf {
+    format!("{name}.etcd").into()
 }
 
 /// etcd ignores these keys silently.
@@ -225,7 +303,7 @@ fn run(mut config: Config, quoted: &Quoted, source: &mut dyn Source) -> Loaded {
     build::name_initial_cluster(&mut config);
     let follows_name = config.data_dir.as_os_str().is_empty();
     if follows_name {
-        config.data_dir = format!("{}.etcd", config.name).into();
+        config.data_dir = default_data_dir(&config.name);
         let message = "'data-dir' was empty; using default";
         later.push(Notice::new(Severity::Warn, message).with("data-dir", &config.data_dir.to_string_lossy()));
     }

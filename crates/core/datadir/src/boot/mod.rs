@@ -16,6 +16,7 @@ mod leftovers;
 mod restart;
 pub(crate) mod skipped;
 pub mod stale;
+mod stored_version;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub use self::facts::has_replaced_tail;
 pub use self::join::{ExistingCluster, JoinedCluster};
 pub use self::last_known::{LastKnown, members_of_log};
 pub use self::leftovers::{DbFault, Leftover, LogCoverage};
+pub use self::stored_version::stored_version;
 
 /// The lowest limit for unwritten changes. With a lower one, each commit would block the applier.
 const UNWRITTEN_BYTES_MIN: usize = 4 << 20;

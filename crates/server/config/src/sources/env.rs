@@ -78,12 +78,16 @@ pub fn apply(
 
 /// The release that decides which names are known.
 fn compat_version(variables: &[(String, String)], settings: &Settings) -> String {
-    let given = variables.iter().find(|(name, _)| name == "ETCD_COMPAT_VERSION");
-    let given = given.map(|(_, value)| gotext::trim_env_value(value)).filter(|value| !value.is_empty());
-    given
+    compat_variable(variables)
         .filter(|_| !settings.is_given(flags::COMPAT_VERSION))
         .unwrap_or(settings.get(flags::COMPAT_VERSION))
         .to_owned()
+}
+
+/// The value of `ETCD_COMPAT_VERSION`, unless it is empty.
+pub fn compat_variable(variables: &[(String, String)]) -> Option<&str> {
+    let given = variables.iter().find(|(name, _)| name == "ETCD_COMPAT_VERSION");
+    given.map(|(_, value)| gotext::trim_env_value(value)).filter(|value| !value.is_empty())
 }
 
 fn shadowed_text(name: &str) -> String {

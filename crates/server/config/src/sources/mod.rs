@@ -4,6 +4,7 @@ pub mod env;
 pub mod file;
 pub mod goflag;
 pub mod host;
+pub mod misplaced;
 pub mod quoted;
 pub mod wrappers;
 pub mod yaml;

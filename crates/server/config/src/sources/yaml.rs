@@ -15,6 +15,12 @@ pub fn parse(text: &str) -> Result<Tree, ConfigError> {
     Tree::deserialize(first).map_err(|error| ConfigError::Yaml(error_text(&error, text)))
 }
 
+/// All documents up to the first one that is invalid.
+pub fn documents(text: &str) -> Vec<Tree> {
+    let text = &*yamltext::with_unique_anchors(text);
+    yaml_serde::Deserializer::from_str(text).map_while(|document| Tree::deserialize(document).ok()).collect()
+}
+
 /// The beginnings of the parser's error texts. etcd's library counts lines from 0 in these, but from 1 in errors of the
 /// scanner.
 const PARSER_ERRORS: [&str; 4] = ["did not find expected", "found duplicate", "found incompatible", "found undefined"];

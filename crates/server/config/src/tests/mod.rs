@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+mod beside_file;
 mod every_flag;
 mod flags_page;
 mod rules;
@@ -21,6 +22,8 @@ struct MemoryFiles {
     host: Option<std::net::IpAddr>,
     /// Directories with the data of a member.
     used: Vec<&'static str>,
+    /// The cluster version in each of them.
+    version: Option<state::Version>,
 }
 
 impl Source for MemoryFiles {
@@ -39,6 +42,10 @@ impl Source for MemoryFiles {
 
     fn has_data(&mut self, dir: &std::path::Path) -> bool {
         self.used.iter().any(|used| dir == std::path::Path::new(used))
+    }
+
+    fn stored_version(&mut self, dir: &wal::MemberDir) -> Option<state::Version> {
+        self.version.filter(|_| self.used.iter().any(|used| dir.member().starts_with(used)))
     }
 }
 
