@@ -118,6 +118,7 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut seen_fields = 0u64;
         let mut oneofs = Vec::new();
+        let mut typos = Vec::new();
         while let Some(raw) = map.next_key::<&RawValue>()? {
             let raw = raw.get();
             let name = parse_string(raw)
@@ -125,6 +126,11 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
             let Some(index) = self.message.field_index_by_name(&name) else {
                 if self.message.refuses_unknown_fields() {
                     return Err(self.context.error_at(raw, format!("unknown field {raw}")));
+                }
+                if let Some(meant) = self.message.field_index_by_typo(&name)
+                    && typos.iter().all(|(known, _)| *known != meant)
+                {
+                    typos.push((meant, raw));
                 }
                 map.next_value::<IgnoredAny>()?;
                 continue;
@@ -145,7 +151,14 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
                 oneofs.push(oneof);
             }
         }
-        Ok(())
+        // Some clients send a field in two spellings.
+        match typos.into_iter().find(|(meant, _)| seen_fields & (1 << meant) == 0) {
+            Some((meant, raw)) => {
+                let meant = self.message.fields[meant].name;
+                Err(self.context.error_at(raw, format!("unknown field {raw}; did you mean \"{meant}\"?")))
+            }
+            None => Ok(()),
+        }
     }
 }
 

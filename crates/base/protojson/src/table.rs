@@ -52,6 +52,16 @@ impl Message {
         self.name.starts_with("quoratepb.Service")
     }
 
+    /// The field of a write for which an unknown name is probably a typo. Ignoring it could drop a condition or a lease.
+    /// Other unknown names are ignored, because clients send fields of their own and of later releases.
+    pub(crate) fn field_index_by_typo(&self, name: &str) -> Option<usize> {
+        const WRITES: [&str; 5] = ["PutRequest", "DeleteRangeRequest", "TxnRequest", "Compare", "RequestOp"];
+        self.name.strip_prefix("etcdserverpb.").filter(|message| WRITES.contains(message))?;
+        let name = name.to_ascii_lowercase().replace(['_', '-'], "");
+        let is_near = |known: &str| name.len().abs_diff(known.len()) <= 1 && strsim::osa_distance(&name, known) <= 1;
+        self.fields.iter().position(|field| is_near(&field.camel.to_ascii_lowercase()))
+    }
+
     /// Finds a field by its Protobuf or JSON name.
     pub(crate) fn field_index_by_name(&self, name: &str) -> Option<usize> {
         self.fields.iter().position(|field| field.camel == name || field.name == name)

@@ -26,6 +26,26 @@ fn json_of(message: &'static Message, wire: &[u8]) -> String {
 }
 
 #[test]
+fn a_write_with_a_typo_is_refused_unless_it_also_has_the_right_field() {
+    let parse =
+        |path, json: &str| from_json(method(path).request(), json.as_bytes()).map_err(|error| error.to_string());
+    for (path, json, meant) in [
+        ("/v3/kv/txn", r#"{"compares":[]}"#, "compare"),
+        ("/v3/kv/txn", r#"{"compare":[{"mod_revison":5}]}"#, "mod_revision"),
+        ("/v3/kv/txn", r#"{"success":[{"RequestPut":{}}]}"#, "request_put"),
+        ("/v3/kv/put", r#"{"key":"YQ==","leas":7}"#, "lease"),
+        ("/v3/kv/deleterange", r#"{"range-end":"YQ=="}"#, "range_end"),
+    ] {
+        let error = parse(path, json).expect_err(json);
+        assert!(error.ends_with(&format!("did you mean \"{meant}\"?")), "{error}");
+    }
+    let plain = parse("/v3/kv/put", r#"{"lease":7}"#);
+    for json in [r#"{"Lease":8,"lease":7}"#, r#"{"lease":7,"retry":null,"timeout":5}"#] {
+        assert_eq!(parse("/v3/kv/put", json), plain, "{json}");
+    }
+}
+
+#[test]
 fn accepts_valid_values() {
     let with = |set: fn(&mut pb::RangeRequest)| {
         let mut request = pb::RangeRequest::default();
