@@ -39,6 +39,16 @@ def only_a_cluster_that_was_never_used_gives_way(c: Cluster) -> None:
 
 
 @scenario
+def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: Cluster) -> None:
+    for member, release in ((1, ""), (2, "3.5")):
+        start_as_a_package(c, member, release).stop()
+    for member in (1, 2):
+        c.launch(member, among=[1, 2])
+    c.await_members("m1 m2")
+    expect([len(list(c.folder.glob(f"m{member}/removed-*/member/snap/db"))) for member in (1, 2)], [1, 1])
+
+
+@scenario
 def a_cluster_that_join_has_founded_does_not_give_way(c: Cluster) -> None:
     for _ in range(2):
         c.launch(1, f"--initial-advertise-peer-urls={DEFAULT_PEER_URL}", f"--join={c.urls(1)}", "--cluster-size=1").ready().stop()

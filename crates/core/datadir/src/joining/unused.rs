@@ -1,5 +1,5 @@
-//! Recognises the single-member cluster that a package starts before anybody has configured it. With `--join`, its
-//! member gives it up. Otherwise each machine would go on as a cluster of its own.
+//! Recognises the single-member cluster that a package starts before anybody has configured it. Its member gives it
+//! up once the settings name other members. Otherwise each machine would go on as a cluster of its own.
 //!
 //! The proof is the whole log, since the state forgets leases and keys of the v2 API that are gone.
 

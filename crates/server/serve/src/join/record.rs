@@ -98,7 +98,10 @@ pub(crate) fn set_member_aside(config: &Config) -> Result<(), ServeError> {
 
 /// Like [`set_member_aside`], for a member whose cluster was never used. It may found another one.
 pub(crate) fn set_unused_aside(config: &Config) -> Result<(), ServeError> {
-    logging::info("giving up a cluster of one member that was never used, because of --join", &[]);
+    logging::info(
+        "giving up a cluster of one member that was never used, because the settings name other members",
+        &[],
+    );
     set_aside(config, Record { was_unused: true, ..Record::default() })
 }
 

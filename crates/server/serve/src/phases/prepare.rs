@@ -104,7 +104,8 @@ impl Prepared {
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
         let token = &config.initial_cluster_token;
-        if self.join.is_some() && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view(), token)
+        let is_meant_for_others = self.join.is_some() || names_other_members(config);
+        if is_meant_for_others && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view(), token)
         {
             drop(booted);
             join::record::set_unused_aside(config)?;
@@ -127,4 +128,11 @@ impl Prepared {
         }
         Ok((booted, listeners))
     }
+}
+
+/// Whether a first start with these settings would look for other members.
+fn names_other_members(config: &Config) -> bool {
+    let is_other = |member: &str| member.split_once('=').is_some_and(|(name, _)| name.trim() != config.name);
+    config.discovery != config::Discovery::Static
+        || (config.initial_cluster.contains(',') && config.initial_cluster.split(',').any(is_other))
 }
