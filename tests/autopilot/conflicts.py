@@ -302,6 +302,10 @@ def the_smaller_of_two_clusters_is_not_ready(c: Cluster) -> None:
     await_page(c, 1, "metrics", "quorate_join_other_cluster 1")
     expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 503])
     expect(["two-clusters" in findings(c, member) for member in (1, 3)], [True, True])
+    for words in (["put", "k", "v"], ["get", "k"]):
+        refusal = c.ctl("--command-timeout=2s", *words, at=[3], status=1)
+        expect("--join of this member leads to another cluster" in refusal, True)
+    expect(c.ctl("get", "k", "--consistency=s", at=[3]), "")
     c.wipe(3)
     c.servers[3].start()
     await_page(c, 1, "metrics", "quorate_join_other_cluster 0")

@@ -212,6 +212,8 @@ client_errors! {
     RangeStreamFilter, Unimplemented, "RangeStream does not support revision filters";
     /// Only in Quorate: the request needs data that fails its checksum, or the data directory is gone.
     Damaged, Unavailable, "etcdserver: the data of this member is damaged; use another member";
+    /// Only in Quorate: the addresses of `--join` show that the member is not in the cluster that its clients mean.
+    OtherCluster, Unavailable, "etcdserver: --join of this member leads to another cluster; run etcdctl doctor";
 }
 
 /// The `cancel_reason` of watches that could not be created.

@@ -47,6 +47,7 @@ impl AutopilotDriver {
             is_new = found.0 != conflicts.outnumbered || found.1 != conflicts.other_cluster;
             (conflicts.outnumbered, conflicts.other_cluster) = found.clone();
         });
+        self.member.gauges.set_outnumbered(found.0);
         self.awaits_address_check.store(false, Relaxed);
         match found {
             _ if !is_new => {}

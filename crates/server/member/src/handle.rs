@@ -294,7 +294,10 @@ impl MemberHandle {
 
     /// Fails if this member must not answer such a request for the cluster.
     pub(crate) fn check_request(&self, kind: RequestKind) -> Result<(), ClientError> {
-        integrity::check_request(kind, self.shared.gauges.is_data_overruled())
+        let gauges = &self.shared.gauges;
+        integrity::check_request(kind, gauges.is_data_overruled())?;
+        // Its writes would be discarded when it joins the right cluster, whose writes it lacks.
+        integrity::check_request(kind, gauges.is_outnumbered()).map_err(|_| ClientError::OtherCluster)
     }
 
     /// Like [`MemberHandle::read_index`], but also works if this member's data differs. Use it for what an operator

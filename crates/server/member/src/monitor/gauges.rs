@@ -21,6 +21,7 @@ pub struct Gauges {
     data_overruled: AtomicBool,
     differing_ids: Mutex<Vec<u64>>,
     membership_in_doubt: AtomicBool,
+    outnumbered: AtomicBool,
     writes_stall: AtomicBool,
     commit_began: Mutex<Option<Instant>>,
     pub pins: Arc<Pins>,
@@ -106,6 +107,15 @@ impl Gauges {
 
     pub fn is_data_overruled(&self) -> bool {
         self.data_overruled.load(Ordering::Relaxed)
+    }
+
+    /// Sets whether the addresses of `--join` show that the member is in the wrong cluster.
+    pub fn set_outnumbered(&self, is_outnumbered: bool) {
+        self.outnumbered.store(is_outnumbered, Ordering::Relaxed);
+    }
+
+    pub fn is_outnumbered(&self) -> bool {
+        self.outnumbered.load(Ordering::Relaxed)
     }
 
     /// Sets whether entries have waited for seconds, for the disk or for a majority.
