@@ -372,14 +372,10 @@ impl<'a> Replay<'a> {
         self.commit().map(|()| self.position)
     }
 
-    /// Completes the file, and returns the length of the database in it. With `raise_to`, the revision becomes that one
-    /// and all history counts as compacted. Alarms are dropped: they name members of the old cluster.
-    pub fn finish(mut self, raise_to: Option<i64>) -> Result<u64> {
-        let mut edit = self.state.store_mut().offline();
-        edit.clear(Bucket::Alarm)?;
-        if let Some(by) = raise_to.map(|revision| revision - self.position.revision).filter(|by| *by > 0) {
-            edit.bump_revision(by, true)?;
-        }
+    /// Completes the file, and returns the length of the database in it. Alarms are dropped: they name members of the
+    /// old cluster.
+    pub fn finish(mut self) -> Result<u64> {
+        self.state.store_mut().offline().clear(Bucket::Alarm)?;
         self.commit()?;
         let size = self.state.store_mut().stats().size;
         if self.had_term || self.state.versions().cluster.is_none_or(|version| version >= Version::V3_5) {

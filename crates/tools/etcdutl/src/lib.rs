@@ -5,6 +5,7 @@
 mod archive;
 mod audit;
 mod migrate;
+mod output;
 mod recover;
 mod setup;
 mod verify;

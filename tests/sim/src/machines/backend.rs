@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use autopilot::stored;
 use datadir::boot::{BootedMember, InitialMember};
-use datadir::restore::{self, RestoreOptions};
+use datadir::restore::{self, Bump, RestoreOptions};
 use disk::{Disk, Open};
 use node::Event;
 use operator::{
@@ -100,8 +100,7 @@ impl SimulatedMachines {
                 initial_cluster_token: token.clone(),
                 peer_urls: vec![peer_url(*machine)],
                 skip_hash_check: true,
-                bump_revision: 0,
-                mark_compacted: false,
+                bump: Bump::None,
             };
             restore::restore(&options).expect("a saved snapshot can be restored");
             world.directories.insert(*machine, directory);

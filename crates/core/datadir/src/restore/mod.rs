@@ -2,6 +2,7 @@
 //! Locks keep a tool from changing the files of a running member. No tool writes beside a file that it only reads.
 
 mod backup;
+mod bump;
 mod companions;
 mod file;
 mod lag;
@@ -9,14 +10,17 @@ mod live;
 mod migrate;
 mod open;
 mod snapshot;
+mod snapshot_file;
 pub(crate) mod unfinished;
 mod verify;
 
 pub use backup::{BackupOptions, OmittedEntries, backup};
+pub use bump::{Bump, Bumped};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
 pub use lag::lag_of;
 pub use migrate::{MigrateResult, Obstacle, convert_database, migrate};
 pub use snapshot::{RestoreOptions, Restored, check_restore, restore, restore_with};
+pub use snapshot_file::{create_snapshot_file, remove_hash};
 pub use verify::{Finding, Progress, Severity, VerifyOptions, verify, verify_running};
 pub use wal::MemberDir;
 

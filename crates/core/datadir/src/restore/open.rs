@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, Open};
-use mvcc::Store;
+use mvcc::{Bucket, MetaKey, Store};
 
 use super::companions::checksums_of;
 use super::{ToolError, io_error, must_exist};
@@ -39,6 +39,30 @@ pub(super) fn open_store(disk: &Arc<dyn Disk>, path: &Path, options: mvcc::Optio
         mvcc::Error::Bolt(error) => of_bolt(error, disk, path),
         other => other.into(),
     })
+}
+
+/// Changes a database outside any entry, and commits that.
+pub(super) fn edit_store<T>(
+    disk: &Arc<dyn Disk>,
+    path: &Path,
+    edit: impl FnOnce(&mut Store) -> mvcc::Result<T>,
+) -> Result<T, ToolError> {
+    let options = mvcc::Options { write_term: has_term_key(disk, path)?, ..mvcc::Options::default() };
+    let mut store = open_store(disk, path, options)?;
+    let result = edit(&mut store)?;
+    if let Some(job) = store.seal(u64::MAX) {
+        let committed = job.run()?;
+        store.committed(committed);
+    }
+    Ok(result)
+}
+
+/// Whether the database contains the key `term`, which identifies the schema of 3.5 and later. A database of 3.4 stays
+/// one, because a member started as 3.4 accepts no newer schema.
+pub(super) fn has_term_key(disk: &Arc<dyn Disk>, path: &Path) -> Result<bool, ToolError> {
+    let tx = open_db(disk, path, bolt::Options { read_only: true, ..bolt::Options::default() })?.read();
+    let Some(meta) = tx.bucket(Bucket::Meta.name().as_bytes())? else { return Ok(false) };
+    Ok(meta.get(MetaKey::Term.bytes())?.is_some())
 }
 
 /// Fails if a page that is in use differs from its checksum by more than can be corrected.

@@ -1,27 +1,25 @@
-//! `snapshot restore`: creates the data directory of one member of a new cluster from a snapshot file.
+//! Creates the data directory of one member of a new cluster, from a snapshot file or from any other database.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, Open};
-use mvcc::{Bucket, EntryId, MetaKey, Options};
+use mvcc::{Bucket, EntryId, Store};
 use node::cluster_id;
 use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
-use sha2::{Digest, Sha256};
 use state::members::{Member, id_text};
 use state::{State, StateOptions, V2Snapshot};
 use wal::layout::{self, Owner, Parent};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
 
 use super::companions::{checksums_of, difference_of};
-use super::open::{open_db, open_store};
+use super::open::{edit_store, open_db};
+use super::snapshot_file::SnapshotFile;
 use super::unfinished::{self, Unfinished};
-use super::{ToolError, io_error, lag_of, live};
+use super::{Bump, Bumped, ToolError, io_error, lag_of, live};
 use crate::boot::{InitialMember, bootstrap_entries, find_own_member, initial_members};
 
-const CHECKSUM_BYTES: u64 = 32;
-const COPY_BYTES: usize = 1 << 20;
 /// The initial term of a restored member.
 const TERM: u64 = 1;
 
@@ -37,10 +35,7 @@ pub struct RestoreOptions {
     pub initial_cluster_token: String,
     pub peer_urls: Vec<String>,
     pub skip_hash_check: bool,
-    /// Raises the revision by this number; 0 = unchanged.
-    pub bump_revision: i64,
-    /// Whether to mark everything before the raised revision as compacted, so that watchers have to start again.
-    pub mark_compacted: bool,
+    pub bump: Bump,
 }
 
 /// The initial state of a restored directory.
@@ -48,8 +43,7 @@ pub struct RestoreOptions {
 pub struct Restored {
     pub cluster_id: u64,
     pub members: Vec<Member>,
-    /// The new revision, if it was raised.
-    pub bumped_to: Option<i64>,
+    pub bumped: Option<Bumped>,
     /// Whether the old cluster had several members, and the new one has the id of one of them again.
     pub repeats_ids: bool,
     /// What the operator must know about the source.
@@ -77,7 +71,7 @@ pub fn restore(options: &RestoreOptions) -> Result<Restored, ToolError> {
         })?,
         None => {
             check_header(disk, source)?;
-            restore_with(options, |db| copy_checked(disk.as_ref(), source, db, options.skip_hash_check))?
+            restore_with(options, |db| copy_checked(options, db))?
         }
     };
     Ok(Restored { warnings, ..restored })
@@ -112,11 +106,14 @@ fn check(options: &RestoreOptions) -> Result<(MemberDir, Vec<Member>, u64), Tool
 /// Turns a directory that contains only a database into a member's data directory.
 fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own: u64) -> Result<Restored, ToolError> {
     let last = EntryId { term: TERM, index: members.len() as u64 };
-    let (bumped_to, old_ids) = rewrite_db(options, &dir.db(), &members, last)?;
+    let (bumped, old_ids) = edit_store(&options.disk, &dir.db(), |store| {
+        let old_ids = replace_members(store, &members, last)?;
+        Ok((options.bump.apply(store)?, old_ids))
+    })?;
     write_log(&options.disk, dir, &members, own, last)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
-    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to, repeats_ids, warnings: Vec::new() })
+    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped, repeats_ids, warnings: Vec::new() })
 }
 
 fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
@@ -161,52 +158,17 @@ fn copy_by_checksums(options: &RestoreOptions, checksums: &Path, to: &Path) -> R
 }
 
 /// Copies the database without the checksum at its end, and verifies it unless `skip_hash_check` is set.
-fn copy_checked(disk: &dyn Disk, from: &Path, to: &Path, skip_hash_check: bool) -> Result<(), ToolError> {
-    let source = match disk.open(from, Open::Read) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Err(ToolError::NoFile { path: from.to_owned() });
-        }
-        other => other.map_err(io_error("cannot open", from))?,
-    };
-    let len = source.len().map_err(io_error("cannot measure", from))?;
-    let has_checksum = len % 512 == CHECKSUM_BYTES;
-    if !has_checksum && !skip_hash_check {
+fn copy_checked(options: &RestoreOptions, to: &Path) -> Result<(), ToolError> {
+    let source = SnapshotFile::open(options.disk.as_ref(), &options.snapshot, Open::Read)?;
+    if !source.has_hash() && !options.skip_hash_check {
         return Err(ToolError::NoChecksum);
     }
-    let image_len = if has_checksum { len - CHECKSUM_BYTES } else { len };
-    let target = disk.open(to, Open::CreateNew { mode: 0o600 }).map_err(io_error("cannot create", to))?;
-    let mut hash = Sha256::new();
-    let mut buffer = vec![0; COPY_BYTES];
-    let mut offset = 0;
-    while offset < image_len {
-        let want = usize::try_from(image_len - offset).unwrap_or(COPY_BYTES).min(COPY_BYTES);
-        source.read_exact_at(offset, &mut buffer[..want]).map_err(io_error("cannot read", from))?;
-        hash.update(&buffer[..want]);
-        target.write_all_at(offset, &buffer[..want]).map_err(io_error("cannot write", to))?;
-        offset += want as u64;
-    }
-    target.sync_all().map_err(io_error("cannot sync", to))?;
-    if has_checksum && !skip_hash_check {
-        let mut expected = vec![0; CHECKSUM_BYTES as usize];
-        source.read_exact_at(image_len, &mut expected).map_err(io_error("cannot read", from))?;
-        let got = hash.finalize().to_vec();
-        if got != expected {
-            return Err(ToolError::WrongChecksum { expected, got });
-        }
-    }
-    Ok(())
+    let hash = source.copy_database(options.disk.as_ref(), to)?;
+    if options.skip_hash_check { Ok(()) } else { hash.require_right() }
 }
 
-/// Replaces the membership, raises the revision if requested, and sets the applied entry to the last bootstrap entry.
-/// Keeps everything else. Returns the raised revision, and the ids of the old members as text.
-fn rewrite_db(
-    options: &RestoreOptions,
-    db: &Path,
-    initial_members: &[Member],
-    last: EntryId,
-) -> Result<(Option<i64>, Vec<bytes::Bytes>), ToolError> {
-    let write_term = has_term_key(options, db)?;
-    let mut store = open_store(&options.disk, db, Options { write_term, ..Options::default() })?;
+/// Also sets the applied entry to the last bootstrap entry. Returns the ids of the old members as text.
+fn replace_members(store: &mut Store, initial_members: &[Member], last: EntryId) -> mvcc::Result<Vec<bytes::Bytes>> {
     let old = [Bucket::Members, Bucket::MembersRemoved].map(|bucket| store.image().scan(bucket, b"", None));
     let old_ids = old.into_iter().flatten().map(|pair| pair.map(|(id, _)| id)).collect::<mvcc::Result<_>>()?;
     let mut edit = store.offline();
@@ -217,23 +179,8 @@ fn rewrite_db(
     }
     // The new cluster decides its own version: a higher one would keep older releases from starting after `etcdutl migrate`.
     edit.delete_raw(Bucket::Cluster, Bucket::CLUSTER_VERSION);
-    let bumped_to = match options.bump_revision {
-        by if by > 0 => Some(edit.bump_revision(by, options.mark_compacted)?),
-        _ => None,
-    };
     edit.force_applied(last);
-    if let Some(job) = store.seal(u64::MAX) {
-        let committed = job.run()?;
-        store.committed(committed);
-    }
-    Ok((bumped_to, old_ids))
-}
-
-/// Whether the database contains the key `term`, which identifies the schema of 3.5 and later. A database of 3.4 stays
-/// one, because a member started as 3.4 accepts no newer schema.
-fn has_term_key(options: &RestoreOptions, db: &Path) -> Result<bool, ToolError> {
-    let store = open_store(&options.disk, db, Options::default())?;
-    Ok(store.image().get(Bucket::Meta, MetaKey::Term.name().as_bytes())?.is_some())
+    Ok(old_ids)
 }
 
 /// Writes the snapshot file first, then the log with the bootstrap entries and the record of the snapshot.

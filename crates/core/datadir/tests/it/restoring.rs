@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use datadir::boot::InitialMember;
-use datadir::restore::{RestoreOptions, ToolError, check_restore, lag_of, restore};
+use datadir::restore::{Bump, RestoreOptions, ToolError, check_restore, lag_of, restore};
 use disk::{Disk, MemDisk};
 use proto::raftpb::{ConfChangeType, HardState};
 use sha2::{Digest, Sha256};
@@ -29,8 +29,7 @@ fn options(disk: &MemDisk, source: &str) -> RestoreOptions {
         initial_cluster_token: "token".into(),
         peer_urls: url("a"),
         skip_hash_check: true,
-        bump_revision: 0,
-        mark_compacted: false,
+        bump: Bump::None,
     }
 }
 
@@ -57,7 +56,7 @@ fn the_new_log_has_founded_the_cluster_and_the_database_is_copied_whole() {
     let cluster_id = check_restore(&options).unwrap();
     assert!(!disk.exists(Path::new("/new")).unwrap());
     let restored = restore(&options).unwrap();
-    assert_eq!((restored.cluster_id, restored.bumped_to, restored.warnings), (cluster_id, None, vec![]));
+    assert_eq!((restored.cluster_id, restored.bumped, restored.warnings), (cluster_id, None, vec![]));
 
     let ids = Vec::from_iter(restored.members.iter().map(|member| member.id));
     let new = MemberDir::new(Path::new("/new"), None);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::common::*;
 use datadir::boot::InitialMember;
 use datadir::restore::{
-    BackupOptions, Finding, MigrateResult, Obstacle, RestoreOptions, Severity, ToolError, VerifyOptions, backup,
+    BackupOptions, Bump, Finding, MigrateResult, Obstacle, RestoreOptions, Severity, ToolError, VerifyOptions, backup,
     defragment, hash_kv, migrate, restore, status, verify,
 };
 use disk::{Disk, MemDisk, Open};
@@ -61,8 +61,7 @@ fn restoring(disk: &MemDisk, data_dir: &str) -> RestoreOptions {
         initial_cluster_token: "etcd-cluster".into(),
         peer_urls,
         skip_hash_check: false,
-        bump_revision: 0,
-        mark_compacted: false,
+        bump: Bump::None,
     }
 }
 
@@ -147,7 +146,7 @@ fn a_repeated_restore_leaves_the_log_of_another_member_alone() {
 fn the_revision_can_be_raised() {
     let disk = MemDisk::new(2);
     let revision = with_snapshot(&disk).revision();
-    let options = RestoreOptions { bump_revision: 1000, mark_compacted: true, ..restoring(&disk, "/restored") };
+    let options = RestoreOptions { bump: Bump::By(1000), ..restoring(&disk, "/restored") };
     restore(&options).unwrap();
     let mut restored = start_in(&disk, "/restored");
     restored.wait(Duration::from_secs(1));
@@ -389,7 +388,7 @@ fn a_directory_is_verified_and_damage_found_where_it_is() {
     member.put("on-lease", "x", 10).unwrap();
     member.stop();
     restore(&restoring(&disk, "/restored")).unwrap();
-    let bumped = RestoreOptions { bump_revision: 1000, mark_compacted: true, ..restoring(&disk, "/bumped") };
+    let bumped = RestoreOptions { bump: Bump::By(1000), ..restoring(&disk, "/bumped") };
     restore(&bumped).unwrap();
     for dir in ["/data", "/restored", "/bumped"] {
         assert_eq!(problems(&disk, dir), [], "{dir}");

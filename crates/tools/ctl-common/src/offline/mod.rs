@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use cli::exit::Exit;
 use cli::{Invocation, TypedFlag, Values};
 use datadir::boot::InitialMember;
-use datadir::restore::{self, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
+use datadir::restore::{self, Bump, Bumped, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
 use disk::{Disk, RealDisk};
 use gotext::human_bytes;
 
@@ -96,7 +96,7 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
     let bump_revision = i64::try_from(bump).map_err(|_| Exit::bad_args("--bump-revision is too large"))?;
     let (snapshot, skip_hash_check) = (invocation.file(0), flags.get(SKIP_HASH_CHECK));
     let options =
-        RestoreOptions { snapshot, skip_hash_check, bump_revision, mark_compacted, ..cluster_options(flags)? };
+        RestoreOptions { snapshot, skip_hash_check, bump: Bump::of_flag(bump_revision), ..cluster_options(flags)? };
     let fields = || {
         let dir = MemberDir::new(&options.data_dir, options.wal_dir.as_deref());
         let shown = |path: &Path| path.display().to_string().into();
@@ -113,11 +113,11 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
         ToolError::NoFile { path } => Exit::error(format!("open {}: no such file or directory", path.display())),
         other => tool_error(other),
     })?;
-    log_restored(&restored, bump_revision);
+    log_restored(&restored);
     for text in &restored.warnings {
         log::console("warn", CALLER, text, &[("path", options.snapshot.display().to_string().into())]);
     }
-    if restored.bumped_to.is_none() {
+    if restored.bumped.is_none() {
         let text = "revisions after the snapshot will be used again; if watchers or Kubernetes have seen any, restore with \
                     --bump-revision 1000000000 --mark-compacted";
         log::console("warn", CALLER, text, &[]);
@@ -153,24 +153,20 @@ pub fn cluster_options(flags: &Values) -> Result<RestoreOptions, Exit> {
         initial_cluster_token: flags.get(INITIAL_CLUSTER_TOKEN).to_owned(),
         peer_urls,
         skip_hash_check: false,
-        bump_revision: 0,
-        mark_compacted: false,
+        bump: Bump::None,
         name,
         data_dir,
     })
 }
 
 /// Writes the log lines of etcd that scripts look for.
-fn log_restored(restored: &Restored, bumped_by: i64) {
+fn log_restored(restored: &Restored) {
     log::console("info", CALLER, "Trimming membership information from the backend...", &[]);
-    if let Some(revision) = restored.bumped_to {
-        let fields = [
-            ("latest-revision", (revision - bumped_by).into()),
-            ("bump-amount", bumped_by.into()),
-            ("new-latest-revision", revision.into()),
-        ];
+    if let Some(Bumped { from, to }) = restored.bumped {
+        let fields =
+            [("latest-revision", from.into()), ("bump-amount", (to - from).into()), ("new-latest-revision", to.into())];
         log::console("info", CALLER, "bumping latest revision", &fields);
-        log::console("info", CALLER, "marking revision compacted", &[("revision", revision.into())]);
+        log::console("info", CALLER, "marking revision compacted", &[("revision", to.into())]);
     }
     for member in &restored.members {
         let fields = [

@@ -1,8 +1,6 @@
 //! `archive restore`
 
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use archive::{Archive, Position, Target, Workspace};
 use cli::exit::Exit;
@@ -10,16 +8,15 @@ use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values, print};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::archive::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
 use ctl_common::offline::{
-    self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+    self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
-use datadir::restore::{self, RestoreOptions, ToolError};
-use digest_io::IoWrapper;
+use datadir::restore::{self, Bump};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use state::Version;
 
 use super::list::described;
 use super::raise::{BUMP_REVISION, Raise};
+use crate::output::{Output, SNAPSHOT_FILE};
 
 pub const TO_REVISION: TypedFlag<i64> = TypedFlag::new("to-revision", "0", "revision to restore (default: the newest)");
 pub const TO_TIME: TypedFlag<String> =
@@ -33,7 +30,7 @@ cli::flags! {
     INITIAL_CLUSTER;
     INITIAL_CLUSTER_TOKEN;
     INITIAL_ADVERTISE_PEER_URLS;
-    SNAPSHOT_FILE: String = "snapshot-file", "", "path of a snapshot file to create in place of a data directory";
+    SNAPSHOT_FILE;
     TO_REVISION;
     TO_TIME;
     BUMP_REVISION;
@@ -76,8 +73,6 @@ pub const OLD_ID: &str = "the new cluster would have the id of the old one, so a
 pub struct Job<'a> {
     pub archive: &'a Archive,
     pub target: Target,
-    /// The revision to go on from, if it is raised.
-    pub raise_to: Option<i64>,
     /// The new cluster has the id of the old one, which is harmless only if that never had other members.
     pub has_old_id: bool,
     /// The release that is to read the database, if it is not the archived cluster's.
@@ -88,23 +83,14 @@ pub struct Job<'a> {
 pub struct Rebuilt {
     pub position: Position,
     pub keys: i64,
-    database_bytes: u64,
-}
-
-struct Failure(Exit);
-
-impl From<ToolError> for Failure {
-    fn from(error: ToolError) -> Failure {
-        Failure(offline::tool_error(error))
-    }
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, ctl_common::archive::prints_json(invocation)?);
     let target = TO.read(flags)?.unwrap_or(Target::Newest);
-    let (file, options) = (snapshot_file(flags)?, offline::cluster_options(flags)?);
-    let has_several = options.initial_cluster.len() > 1;
-    let (raise, release) = (Raise::read(flags, file.is_none() && !has_several)?, release(flags)?);
+    let output = Output::read(flags)?;
+    let has_several = output.member_count() > 1;
+    let (raise, release) = (Raise::read(flags, output.member_count() == 1)?, release(flags)?);
     if flags.is_given(MARK_COMPACTED) && flags.get(MARK_COMPACTED) != (raise.by > 0) {
         return Err(Exit::bad_args("the history is marked as compacted exactly if --bump-revision is above 0"));
     }
@@ -113,8 +99,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             "--to-time would name another moment for each member; give a fixed time or a revision",
         ));
     }
-    let cluster_id =
-        file.is_none().then(|| restore::check_restore(&options)).transpose().map_err(offline::tool_error)?;
+    let cluster_id = output.check()?;
     let archive = ctl_common::archive::open(&invocation.text(0), flags)?;
     // This only warns, so a store that refuses the question must not stop the restore.
     if let Ok(Some(successor)) = archive.successor() {
@@ -128,11 +113,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let raise = raise.counted_from(archive.oldest().time());
     let highest_revision = archive.highest_revision().map_err(Exit::error)?;
     let raise_to = (raise.by > 0).then_some(highest_revision + raise.by);
-    let job = Job { archive: &archive, target, raise_to, has_old_id, release };
-    let (rebuilt, path) = match &file {
-        Some(file) => (job.to_snapshot_file(file)?, file),
-        None => (job.to_data_dir(&options)?, &options.data_dir),
-    };
+    let job = Job { archive: &archive, target, has_old_id, release };
+    let mut rebuilt = None;
+    output.create(raise_to.map_or(Bump::None, Bump::To), |db| job.write_database(db).map(|it| rebuilt = Some(it)))?;
+    let (rebuilt, path) = (rebuilt.expect("a restore that succeeds has written the database"), output.path());
     let revision = raise_to.unwrap_or(rebuilt.position.revision);
     if is_json {
         let restored = ctl_common::archive::position_json(rebuilt.position);
@@ -151,7 +135,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if has_several {
         text += "Start the cluster only if this command has shown the same revisions for every member.\n";
     }
-    if file.is_none() {
+    if cluster_id.is_some() {
         text += "The restored cluster needs a new location for --archive-to.\n";
     }
     print(&text)
@@ -169,61 +153,8 @@ fn release(flags: &Values) -> Result<Option<Version>, Exit> {
     version.map(Some).ok_or_else(|| Exit::bad_args("--for-version must be 3.4, 3.5, 3.6 or 3.7"))
 }
 
-fn snapshot_file(flags: &Values) -> Result<Option<PathBuf>, Exit> {
-    if !flags.is_given(SNAPSHOT_FILE) {
-        return Ok(None);
-    }
-    if let Some(flag) = CLUSTER_FLAGS.iter().find(|flag| flags.given_text(flag).is_some()) {
-        return Err(Exit::bad_args(format!("--snapshot-file and --{} cannot be combined", flag.name)));
-    }
-    match Path::new(flags.get(SNAPSHOT_FILE)) {
-        path if path.as_os_str().is_empty() => Err(Exit::bad_args("--snapshot-file needs a path")),
-        path if path.is_dir() => Err(Exit::bad_args(format!("--snapshot-file: {} is a directory", path.display()))),
-        path => Ok(Some(path.to_owned())),
-    }
-}
-
 impl Job<'_> {
-    /// Creates a member's directory. A failure leaves nothing behind that would hinder another attempt.
-    pub fn to_data_dir(&self, options: &RestoreOptions) -> Result<Rebuilt, Exit> {
-        let mut rebuilt = None;
-        restore::restore_with(options, |db| {
-            rebuilt = Some(self.write(db, |_, _| Ok(())).map_err(Failure)?);
-            Ok(())
-        })
-        .map_err(|Failure(exit)| exit)?;
-        Ok(rebuilt.expect("a restore that succeeds has written the database"))
-    }
-
-    /// Creates a file like that of `snapshot save`.
-    pub fn to_snapshot_file(&self, path: &Path) -> Result<Rebuilt, Exit> {
-        self.write(path, append_checksum)
-    }
-
-    /// The file gets its name only after `complete` has ended.
-    fn write(&self, path: &Path, complete: fn(&File, u64) -> io::Result<()>) -> Result<Rebuilt, Exit> {
-        let part = path.with_added_extension("part");
-        let written = self.rebuild(&part).and_then(|rebuilt| {
-            let publish = || {
-                let file = File::options().read(true).write(true).open(&part)?;
-                complete(&file, rebuilt.database_bytes)?;
-                file.sync_all()?;
-                fs::rename(&part, path)?;
-                File::open(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
-                    .sync_all()
-            };
-            let failed =
-                |error| Exit::error(format!("cannot write {}: {}", path.display(), cli::io_error_reason(&error)));
-            publish().map(|()| rebuilt).map_err(failed)
-        });
-        if written.is_err() {
-            // It may not exist yet.
-            let _missing = fs::remove_file(&part);
-        }
-        written
-    }
-
-    fn rebuild(&self, file: &Path) -> Result<Rebuilt, Exit> {
+    pub fn write_database(&self, file: &Path) -> Result<Rebuilt, Exit> {
         let (workspace, mut line) =
             (Workspace { disk: offline::disk(), file: file.to_owned() }, ProgressLine::default());
         let replay =
@@ -233,17 +164,10 @@ impl Job<'_> {
             return Err(Exit::bad_args(OLD_ID));
         }
         let (position, keys) = (replay.position(), replay.view().live_keys());
-        let mut database_bytes = replay.finish(self.raise_to).map_err(Exit::error)?;
+        replay.finish().map_err(Exit::error)?;
         if let Some(release) = self.release {
-            database_bytes = restore::convert_database(&workspace.disk, file, release).map_err(offline::tool_error)?;
+            restore::convert_database(&workspace.disk, file, release).map_err(offline::tool_error)?;
         }
-        Ok(Rebuilt { position, keys, database_bytes })
+        Ok(Rebuilt { position, keys })
     }
-}
-
-fn append_checksum(mut file: &File, database_bytes: u64) -> io::Result<()> {
-    file.set_len(database_bytes)?;
-    let mut hash = IoWrapper(Sha256::new());
-    io::copy(&mut io::BufReader::with_capacity(1 << 20, file.take(database_bytes)), &mut hash)?;
-    file.write_all(&hash.0.finalize())
 }

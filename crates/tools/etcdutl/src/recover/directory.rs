@@ -280,13 +280,12 @@ fn voters(state: &State) -> BTreeMap<u64, String> {
 }
 
 impl Replayed {
-    /// Writes a snapshot as `etcdctl snapshot save` does.
+    /// Writes the database.
     pub fn write(&self, file: &mut impl Write) -> Result<(), Failure> {
-        let (mut chunks, mut hash) = (self.source.stream(), Sha256::new());
+        let mut chunks = self.source.stream();
         while let Some(chunk) = chunks.next_chunk()? {
-            hash.update(&chunk);
             file.write_all(&chunk)?;
         }
-        Ok(file.write_all(&hash.finalize())?)
+        Ok(())
     }
 }

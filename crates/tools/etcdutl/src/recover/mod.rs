@@ -24,10 +24,11 @@ use ctl_common::archive::{KEY_COMMAND, KEY_FILE};
 use ctl_common::offline::{
     self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
-use datadir::restore::{self, RestoreOptions};
+use datadir::restore::Bump;
 
 use crate::archive::raise::{BUMP_REVISION, Raise};
 use crate::archive::restore::OLD_ID;
+use crate::output::Output;
 use choice::Witnesses;
 use files::Files;
 use report::Plan;
@@ -93,18 +94,19 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if directories.is_empty() && flags.get(ENDPOINTS).is_empty() && flags.get(ARCHIVE).is_empty() {
         return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
     }
-    let ((target, raise), kept) = (target(flags)?, kept_snapshot(flags)?);
+    let (target, kept) = (Output::Directory(offline::cluster_options(flags)?), kept_snapshot(flags)?);
+    let has_several = target.member_count() > 1;
+    let raise = Raise::read(flags, target.member_count() == 1)?.counted_from(RAISE_ORIGIN);
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    if kept.as_deref().is_some_and(|kept| absolute(kept).starts_with(absolute(&target.data_dir))) {
+    if kept.as_deref().is_some_and(|kept| absolute(kept).starts_with(absolute(target.path()))) {
         return Err(Exit::bad_args("--keep-snapshot must be outside --data-dir"));
     }
-    let cluster_id = refuse_inside_source(&target, kept.as_deref(), &directories)
-        .and_then(|()| restore::check_restore(&target).map_err(offline::tool_error));
+    let cluster_id = refuse_inside_source(&target, kept.as_deref(), &directories).and_then(|()| target.check());
     let is_dry = flags.get(DRY_RUN);
     // A dry run needs no valid target.
-    let cluster_id = if is_dry { None } else { Some(cluster_id?) };
+    let cluster_id = if is_dry { None } else { cluster_id? };
 
-    let scratch = scratch_parent((!is_dry).then_some(&target.data_dir));
+    let scratch = scratch_parent((!is_dry).then_some(target.path()));
     let mut sources = sources::inspect(&directories, flags, &scratch)?;
     let chosen = choice::choose(&sources.summaries, &sources.differing).map_err(Exit::error)?;
     let is_unconfirmed = match sources.contents[chosen] {
@@ -124,6 +126,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         differing: &sources.differing,
         doubtful_logs: &sources.doubtful_logs,
         target: &target,
+        bump_revision: raise.by,
     };
     print(&if is_json { format!("{}\n", plan.json(&sources.unreadable)) } else { plan.text() })?;
     if !sources.unreadable.is_empty() && !flags.get(SKIP_UNREADABLE) {
@@ -141,16 +144,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Ok(());
     }
     let source = &sources.summaries[chosen];
-    if !source.losses.is_empty() && target.bump_revision == 0 {
+    if !source.losses.is_empty() && raise.by == 0 {
         return Err(Exit::bad_args("the history has gaps, which clients must not read; leave out --bump-revision 0"));
     }
     // An archive or a learner doesn't name the voters, and counts as a cluster of several.
-    if cluster_id == Some(source.cluster_id) && (source.voters.len() != 1 || target.initial_cluster.len() > 1) {
+    if cluster_id == Some(source.cluster_id) && (source.voters.len() != 1 || has_several) {
         return Err(Exit::bad_args(OLD_ID));
     }
     // Members with different data at the same index would never find that out.
-    if target.initial_cluster.len() > 1 && kept.is_none() && !matches!(sources.contents[chosen], Content::Directory(_))
-    {
+    if has_several && kept.is_none() && !matches!(sources.contents[chosen], Content::Directory(_)) {
         return Err(Exit::bad_args("this source may change before the other members get it; add --keep-snapshot"));
     }
     if !is_json {
@@ -159,7 +161,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if !flags.get(YES) {
         ask()?;
     }
-    output::create(&sources.contents[chosen], &target, kept.as_deref())?;
+    output::create(&sources.contents[chosen], &target, Bump::of_flag(raise.by), kept.as_deref())?;
     let advice = raise.advice(source.revision + raise.by);
     if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &advice)) }
 }
@@ -183,12 +185,6 @@ fn scratch_parent(target: Option<&Path>) -> PathBuf {
     parent.unwrap_or_else(std::env::temp_dir)
 }
 
-fn target(flags: &Values) -> Result<(RestoreOptions, Raise), Exit> {
-    let options = offline::cluster_options(flags)?;
-    let raise = Raise::read(flags, options.initial_cluster.len() == 1)?.counted_from(RAISE_ORIGIN);
-    Ok((RestoreOptions { bump_revision: raise.by, mark_compacted: raise.by > 0, ..options }, raise))
-}
-
 fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
     match flags.get(KEEP_SNAPSHOT) {
         "" => Ok(None),
@@ -199,7 +195,11 @@ fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
     }
 }
 
-fn refuse_inside_source(target: &RestoreOptions, kept: Option<&Path>, directories: &[Files]) -> Result<(), Exit> {
+fn refuse_inside_source(target: &Output, kept: Option<&Path>, directories: &[Files]) -> Result<(), Exit> {
+    let wal_dir = match target {
+        Output::Directory(options) => options.wal_dir.as_deref(),
+        Output::SnapshotFile(_) => None,
+    };
     for source in directories.iter().flat_map(Files::directories) {
         // A source that cannot be resolved is reported when it is read.
         let Ok(resolved) = source.canonicalize() else { continue };
@@ -209,7 +209,7 @@ fn refuse_inside_source(target: &RestoreOptions, kept: Option<&Path>, directorie
                 .and_then(|path| path.ancestors().find_map(|dir| dir.canonicalize().ok()));
             existing.is_some_and(|dir| dir.starts_with(&resolved))
         };
-        let outputs = [Some(target.data_dir.as_path()), target.wal_dir.as_deref(), kept];
+        let outputs = [Some(target.path()), wal_dir, kept];
         if let Some(path) = outputs.into_iter().flatten().find(is_inside) {
             let (path, source) = (path.display(), source.display());
             return Err(Exit::bad_args(format!("{path} is inside the source {source}; choose another path")));

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use ctl_common::archive::counted;
 use ctl_common::print::draw_table;
-use datadir::restore::RestoreOptions;
 use serde_json::{Value, json};
 
 use super::choice::{Kind, Risk, Summary, risk};
 use super::member_name;
+use crate::output::Output;
 
 pub struct Plan<'a> {
     pub sources: &'a [Summary],
@@ -18,7 +18,9 @@ pub struct Plan<'a> {
     pub differing: &'a BTreeSet<String>,
     /// The names of the directories whose log may be an older copy.
     pub doubtful_logs: &'a BTreeSet<String>,
-    pub target: &'a RestoreOptions,
+    pub target: &'a Output,
+    /// 0 keeps the revision.
+    pub bump_revision: i64,
 }
 
 impl Plan<'_> {
@@ -153,24 +155,29 @@ impl Plan<'_> {
     }
 
     pub fn actions(&self) -> String {
-        let RestoreOptions { data_dir, name, initial_cluster, bump_revision, .. } = self.target;
-        let revision = match bump_revision {
+        let revision = match self.bump_revision {
             0 => "Revisions and their history stay as they are.".to_owned(),
             by => format!("The revision is raised by {by}; earlier ones count as compacted."),
         };
-        let (data_dir, size) = (data_dir.display(), counted(initial_cluster.len(), "member"));
-        format!("\nThis creates {data_dir} for {name:?} in a new cluster of {size}.\n{revision}\n")
+        let purpose = match self.target {
+            Output::Directory(options) => {
+                format!(" for {:?} in a new cluster of {}", options.name, counted(self.target.member_count(), "member"))
+            }
+            Output::SnapshotFile(_) => String::new(),
+        };
+        format!("\nThis creates {}{purpose}.\n{revision}\n", self.target.path().display())
     }
 
     pub fn next_steps(&self, kept: Option<&Path>) -> String {
-        let RestoreOptions { data_dir, initial_cluster, bump_revision, .. } = self.target;
         let mut text = format!(
             "\nCreated {}. Keep the old members stopped, and use a new location for --archive-to.\n",
-            data_dir.display()
+            self.target.path().display()
         );
-        if initial_cluster.len() > 1 {
-            let bump = format!(" --bump-revision {bump_revision} --mark-compacted");
-            let bump = if *bump_revision > 0 { &bump } else { "" };
+        if self.target.member_count() > 1 {
+            let bump = match self.bump_revision {
+                0 => String::new(),
+                by => format!(" --bump-revision {by} --mark-compacted"),
+            };
             text += &match kept {
                 Some(path) => format!(
                     "For each other member, run `snapshot restore {}{bump}` with its cluster flags.\n",

@@ -150,7 +150,7 @@ impl<'a> Source<'a> {
     pub fn finish(self) -> Result<Snapshot, Exit> {
         match self {
             Source::Archived { replay, workspace, .. } => {
-                let database_bytes = replay.finish(None)?;
+                let database_bytes = replay.finish()?;
                 let file = workspace.disk.open(&workspace.file, Open::Read)?;
                 file.set_len(database_bytes)?;
                 Ok(Snapshot::new(file, database_bytes)?)
