@@ -93,35 +93,53 @@ async fn a_command_that_reads_only_the_database_says_if_the_log_has_more() {
     let root = tempfile::tempdir().expect("a directory");
     let root = root.path();
     member(root).await.stop();
-    let commands = |db: &str, target: &str| {
-        [
-            format!("snapshot restore {db} --skip-hash-check --data-dir {target}"),
-            format!("snapshot status {db}"),
-            format!("hashkv {db}"),
-            format!("verify --data-dir {db}"),
-        ]
-    };
+    let commands = |db: &str| ["snapshot status", "hashkv", "verify --data-dir"].map(|words| format!("{words} {db}"));
     let is_silent = |words: &String| !succeeds(root, words).contains("etcdutl recover");
-    assert!(commands(DB, "stopped").iter().all(is_silent));
+    assert!(commands(DB).iter().all(is_silent));
 
     let server = Server::start(&root.join("m"), &["--backend-batch-interval=1h"]).await;
     etcdctl(server.port, &["put", "last", "acknowledged"]).expect("a put");
     server.kill();
-    for words in commands(DB, "crashed") {
+    for words in commands(DB) {
         let output = succeeds(root, &words);
         assert!(output.contains("has writes that the database lacks; `etcdutl recover m`"), "{words}: {output}");
     }
     assert!(!is_silent(&"verify --data-dir m".to_owned()));
     assert!(succeeds(&root.join("m/member/snap"), "hashkv db").contains("/m` also reads the log"));
-    assert!(commands("backup/db", "saved").iter().all(is_silent));
+    assert!(commands("backup/db").iter().all(is_silent));
     succeeds(root, "recover m --data-dir recovered --yes");
-    assert!(offsets(&root.join("crashed/member/snap/db"), "acknowledged").is_empty());
     assert!(!offsets(&root.join("recovered/member/snap/db"), "acknowledged").is_empty());
 
     std::fs::rename(root.join("m/member"), root.join("copy")).expect("renamed");
     assert!(succeeds(root, "hashkv copy/snap/db").contains("once copy is DIR/member"));
     std::fs::rename(root.join("copy/wal"), root.join("log")).expect("renamed");
     assert!(succeeds(root, "hashkv copy/snap/db").contains("--source-wal-dir"));
+}
+
+#[tokio::test]
+async fn a_restore_of_a_crashed_member_loses_no_write_of_its_log() {
+    let root = tempfile::tempdir().expect("a directory");
+    let root = root.path();
+    member(root).await.stop();
+    let server = Server::start(&root.join("m"), &["--backend-batch-interval=1h"]).await;
+    etcdctl(server.port, &["put", "last", "acknowledged"]).expect("a put");
+    server.kill();
+    assert!(offsets(&root.join(DB), "acknowledged").is_empty());
+
+    let alone = succeeds(root, &format!("snapshot restore {DB} --skip-hash-check --data-dir alone"));
+    assert!(alone.contains("applied the log beside the database"), "{alone}");
+
+    let of_two = "--name a --initial-cluster a=http://a:1,b=http://b:1 --initial-advertise-peer-urls http://a:1";
+    let (is_success, refusal) = etcdutl(root, &format!("snapshot restore {DB} --skip-hash-check {of_two}"));
+    assert!(!is_success && !root.join("a.etcd").exists(), "{refusal}");
+    let advised = refusal.lines().find_map(|line| line.strip_prefix("  etcdutl ")).expect("a command");
+    succeeds(root, &format!("{advised} --yes"));
+    assert!(etcdutl(root, &format!("{advised} --yes")).1.contains("recovered.db exists"));
+    succeeds(root, &format!("snapshot restore recovered.db {of_two}"));
+    assert!(!offsets(&root.join("a.etcd/member/snap/db"), "acknowledged").is_empty());
+
+    let restored = Server::start(&root.join("alone"), &[]).await;
+    assert_eq!(etcdctl(restored.port, &["get", "last"]).expect("a get"), "last\nacknowledged\n");
 }
 
 #[tokio::test]

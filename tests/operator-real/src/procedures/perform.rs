@@ -121,6 +121,12 @@ impl Cluster<'_> {
             self.token.push_str("-restored");
         }
         let bump = if restore.identity == Identity::Bumped { "--bump-revision=1000 --mark-compacted" } else { "" };
+        let mut source = source.to_owned();
+        if let Some(db) = source.strip_suffix(" --skip-hash-check").filter(|_| machines.len() > 1) {
+            // Each machine gets a copy of the file. Beside a log that has more writes, the restore would be refused.
+            self.run_tool(restore.tools, &format!("cp {db} for-all.db"))?;
+            source = "for-all.db --skip-hash-check".to_owned();
+        }
         let mut copies = Vec::new();
         for machine in machines {
             let host = self.host(*machine);

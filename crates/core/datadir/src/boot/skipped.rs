@@ -42,7 +42,7 @@ pub(super) fn database_index_min(start: &LogStart, contents: &Contents) -> u64 {
 }
 
 /// The options for opening the database that this log continues.
-pub(super) fn for_log(options: &StateOptions, contents: &Contents) -> StateOptions {
+pub(crate) fn for_log(options: &StateOptions, contents: &Contents) -> StateOptions {
     let has_lost_entries = contents.skipped.as_ref().is_some_and(|skipped| skipped.lost_index > 0);
     StateOptions { has_lost_entries, ..options.clone() }
 }

@@ -1,7 +1,7 @@
-//! Tells whether the log beside a database has writes that the database lacks.
+//! Finds the log beside a database, and tells whether it has writes that the database lacks.
 //!
 //! Under steady writes, the database is seconds behind the log. Whoever takes only the database of a crashed member loses
-//! acknowledged writes, and must be told.
+//! acknowledged writes. So a restore applies them, and the commands that only look at the database say so.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,34 +11,104 @@ use node::replacement::consistent_index;
 use proto::raftpb::Entry;
 use state::Command;
 use state::command::AuthCommand;
-use wal::{SnapFiles, layout};
+use wal::{SnapFiles, WalError, layout};
+
+use super::ToolError;
+use super::member_log::MemberLog;
+use crate::boot::skipped;
 
 const LOG_IS_ELSEWHERE: &str = "the log of this member is elsewhere. Unless the member has stopped cleanly, the log may have \
     writes that the database lacks; `etcdutl recover DIR --source-wal-dir DIR=WAL_DIR` also reads the log";
 
 /// A warning, if the log beside this database has more or may have more. It names the command that gets all writes.
 pub fn lag_of(disk: &Arc<dyn Disk>, db: &Path) -> Option<String> {
-    let members = members_of(disk.as_ref(), db);
-    // A log that can't be listed may be there.
-    let Some(member) =
-        members.iter().find(|dir| wal::exists(disk.as_ref(), &dir.join(layout::WAL.text)).unwrap_or(true))
-    else {
-        let is_of_quorate = |dir: &PathBuf| disk.exists(&dir.join(layout::CHECKSUMS.text)).unwrap_or(false);
-        return members.iter().any(is_of_quorate).then(|| LOG_IS_ELSEWHERE.to_owned());
-    };
     // The tool itself reports a database that is locked or unreadable.
     let applied_index = consistent_index(disk, db).ok()?;
-    let (files, log) = (SnapFiles::new(disk.clone(), &member.join(layout::SNAP.text)), member.join(layout::WAL.text));
-    let finding = match files.read_log(&log, |at| wal::read_beside_database(disk.as_ref(), &log, at, applied_index)) {
-        Ok((start, contents))
-            if start.record.index > applied_index || has_writes_after(&contents.entries, applied_index) =>
-        {
-            "has writes that the database lacks".to_owned()
+    LogBeside::read(disk, db).warning(applied_index)
+}
+
+/// What there is of the log of a database.
+pub(super) enum LogBeside {
+    /// Nothing shows that the database is that of a member.
+    None,
+    Elsewhere,
+    Found {
+        member_dir: PathBuf,
+        log: Result<Box<MemberLog>, WalError>,
+    },
+}
+
+/// What the log has added to a restored database.
+#[derive(Default)]
+pub(super) struct CatchUp {
+    pub entries: u64,
+    pub warning: Option<String>,
+}
+
+impl LogBeside {
+    pub fn read(disk: &Arc<dyn Disk>, db: &Path) -> LogBeside {
+        let Some(member_dir) = member_with_log(disk.as_ref(), db) else {
+            let is_of_quorate = |dir: &PathBuf| disk.exists(&dir.join(layout::CHECKSUMS.text)).unwrap_or(false);
+            let is_elsewhere = members_of(disk.as_ref(), db).iter().any(is_of_quorate);
+            return if is_elsewhere { LogBeside::Elsewhere } else { LogBeside::None };
+        };
+        let files = SnapFiles::new(disk.clone(), &member_dir.join(layout::SNAP.text));
+        let (dir, applied_index) = (member_dir.join(layout::WAL.text), skipped::applied_index(disk, db));
+        let read = || files.read_log(&dir, |at| wal::read_beside_database(disk.as_ref(), &dir, at, applied_index));
+        // A running member may purge a segment, or be in the middle of a write.
+        let log = read().or_else(|_| read()).map(|(start, contents)| Box::new(MemberLog { start, contents }));
+        LogBeside::Found { member_dir, log }
+    }
+
+    /// Applies the writes that `copy`, a copy of the database, lacks. A cluster of several members can't have them: the
+    /// other members may be restored from copies of the file that have no log, or another one.
+    pub fn catch_up(&self, disk: &Arc<dyn Disk>, copy: &Path, member_count: usize) -> Result<CatchUp, ToolError> {
+        let applied_index = consistent_index(disk, copy)?;
+        let (member_dir, log) = match self {
+            LogBeside::Found { member_dir, log: Ok(log) } if log.is_ahead_of(applied_index) => (member_dir, log),
+            _ => return Ok(CatchUp { entries: 0, warning: self.warning(applied_index) }),
+        };
+        let refusal = |why: String| ToolError::LogIsAhead { member_dir: member_dir.clone(), why };
+        let not_applied = |error: ToolError| refusal(format!("they can't be applied: {error}"));
+        let mut replay = log.open(disk, copy).map_err(not_applied)?;
+        if let Some(why) = replay.contradiction()? {
+            let dir = member_dir.join(layout::WAL.text);
+            let warning = format!("the database is restored without the log in {}, because {why}", dir.display());
+            return Ok(CatchUp { entries: 0, warning: Some(warning) });
         }
-        Ok(_) => return None,
-        Err(error) => format!("may have writes that the database lacks, but can't be read ({error})"),
-    };
-    Some(format!("the log in {} {finding}; {}", log.display(), advice(member)))
+        if member_count > 1 {
+            return Err(refusal("all members must get the same data".to_owned()));
+        }
+        let entries = replay.apply().map_err(not_applied)?;
+        replay.commit()?;
+        Ok(CatchUp { entries, warning: None })
+    }
+
+    fn warning(&self, applied_index: u64) -> Option<String> {
+        let (member_dir, log) = match self {
+            LogBeside::None => return None,
+            LogBeside::Elsewhere => return Some(LOG_IS_ELSEWHERE.to_owned()),
+            LogBeside::Found { member_dir, log } => (member_dir, log),
+        };
+        let finding = match log {
+            Ok(log) if log.is_ahead_of(applied_index) => "has writes that the database lacks".to_owned(),
+            Ok(_) => return None,
+            Err(error) => format!("may have writes that the database lacks, but can't be read ({error})"),
+        };
+        Some(format!("the log in {} {finding}; {}", member_dir.join(layout::WAL.text).display(), advice(member_dir)))
+    }
+}
+
+/// The data directory around a member's files, unless they are a copy under another name.
+pub fn data_dir_of(member_dir: &Path) -> Option<&Path> {
+    let data_dir = member_dir.parent().filter(|_| member_dir.ends_with(layout::MEMBER.text))?;
+    Some(if data_dir.as_os_str().is_empty() { Path::new(".") } else { data_dir })
+}
+
+/// The directory that has this database as `snap/db`, and a log.
+pub(super) fn member_with_log(disk: &dyn Disk, db: &Path) -> Option<PathBuf> {
+    // A log that can't be listed may be there.
+    members_of(disk, db).into_iter().find(|dir| wal::exists(disk, &dir.join(layout::WAL.text)).unwrap_or(true))
 }
 
 /// Entries that are not known to be committed count too: a member records its commit index only after it has responded.
@@ -54,8 +124,7 @@ pub(super) fn has_writes_after(entries: &[Entry], applied_index: u64) -> bool {
 
 /// Names the command that reads both the database and the log of this directory, which is `member` or a copy of it.
 fn advice(member: &Path) -> String {
-    match member.parent().filter(|_| member.ends_with(layout::MEMBER.text)) {
-        Some(data_dir) if data_dir.as_os_str().is_empty() => "`etcdutl recover .` also reads the log".to_owned(),
+    match data_dir_of(member) {
         Some(data_dir) => format!("`etcdutl recover {}` also reads the log", data_dir.display()),
         None => format!("`etcdutl recover DIR` also reads the log, once {} is DIR/member", member.display()),
     }

@@ -7,6 +7,7 @@ mod companions;
 mod file;
 mod lag;
 mod live;
+mod member_log;
 mod migrate;
 mod open;
 mod snapshot;
@@ -17,7 +18,8 @@ mod verify;
 pub use backup::{BackupOptions, OmittedEntries, backup};
 pub use bump::{Bump, Bumped};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
-pub use lag::lag_of;
+pub use lag::{data_dir_of, lag_of};
+pub use member_log::{foreign_log_evidence, replay_options};
 pub use migrate::{MigrateResult, Obstacle, convert_database, migrate};
 pub use snapshot::{RestoreOptions, Restored, check_restore, restore, restore_with};
 pub use snapshot_file::{create_snapshot_file, remove_hash};
@@ -54,6 +56,11 @@ pub enum ToolError {
     InvalidDatabase { path: PathBuf, reason: String },
     #[error("snapshot file integrity check failed. {problems} errors found.\n{first}")]
     Damaged { problems: usize, first: String },
+    #[error("the database ends at entry {applied_index}, but the log begins after entry {start_index}")]
+    OlderThanLog { applied_index: u64, start_index: u64 },
+    /// `member_dir` has the directories `snap` and `wal`.
+    #[error("the log in {} has writes that the database lacks, and {why}", member_dir.join(wal::layout::WAL.text).display())]
+    LogIsAhead { member_dir: PathBuf, why: String },
     #[error("another process holds {}", path.display())]
     Locked { path: PathBuf },
     #[error("{} changes faster than it can be copied; use `etcdctl snapshot save`", path.display())]

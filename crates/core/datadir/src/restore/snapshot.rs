@@ -14,10 +14,11 @@ use wal::layout::{self, Owner, Parent};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
 
 use super::companions::{checksums_of, difference_of};
+use super::lag::{CatchUp, LogBeside};
 use super::open::{edit_store, open_db};
-use super::snapshot_file::SnapshotFile;
+use super::snapshot_file::{SnapshotFile, StoredHash};
 use super::unfinished::{self, Unfinished};
-use super::{Bump, Bumped, ToolError, io_error, lag_of, live};
+use super::{Bump, Bumped, ToolError, io_error, live};
 use crate::boot::{InitialMember, bootstrap_entries, find_own_member, initial_members};
 
 /// The initial term of a restored member.
@@ -46,35 +47,42 @@ pub struct Restored {
     pub bumped: Option<Bumped>,
     /// Whether the old cluster had several members, and the new one has the id of one of them again.
     pub repeats_ids: bool,
+    /// How many entries were applied from the log beside the database.
+    pub log_entries: u64,
     /// What the operator must know about the source.
     pub warnings: Vec<String>,
 }
 
-/// Creates the directory, or none.
+/// Creates the directory, or none. The database of a member also gets the writes of the log beside it.
 pub fn restore(options: &RestoreOptions) -> Result<Restored, ToolError> {
-    check(options)?;
+    let member_count = check(options)?.1.len();
     let (disk, source) = (&options.disk, &options.snapshot);
     let mut warnings = Vec::from_iter(difference_of(disk.as_ref(), source));
     if live::is_in_use(disk.as_ref(), source) {
         let text =
             "a member runs on this file, which may lack its latest writes; `etcdctl snapshot save` gets them all";
         warnings.push(text.to_owned());
-    } else {
-        warnings.extend(lag_of(disk, source));
     }
     // The database of a member has no hash at its end, but its pages have checksums.
-    let restored = match checksums_of(disk, source).filter(|_| options.skip_hash_check) {
-        Some(checksums) => restore_with(options, |db| {
-            let corrected = copy_by_checksums(options, &checksums, db)?;
+    let checksums = checksums_of(disk, source).filter(|_| options.skip_hash_check);
+    if checksums.is_none() {
+        check_header(disk, source)?;
+    }
+    // The log is read first, so that it still reaches back to the copy if its member runs.
+    let log = if options.skip_hash_check { LogBeside::read(disk, source) } else { LogBeside::None };
+    let mut caught_up = CatchUp::default();
+    let restored = restore_with(options, |db| {
+        if let Some(checksums) = &checksums {
+            let corrected = copy_by_checksums(options, checksums, db)?;
             warnings.extend(corrected.map(|damage| format!("{damage}; the restored database has the right content")));
-            Ok::<(), ToolError>(())
-        })?,
-        None => {
-            check_header(disk, source)?;
-            restore_with(options, |db| copy_checked(options, db))?
+        } else if copy_checked(options, db)? {
+            // Whoever has put a snapshot file in the place of a database wants the state of that file.
+            return Ok(());
         }
-    };
-    Ok(Restored { warnings, ..restored })
+        log.catch_up(disk, db, member_count).map(|result| caught_up = result)
+    })?;
+    warnings.extend(caught_up.warning);
+    Ok(Restored { warnings, log_entries: caught_up.entries, ..restored })
 }
 
 /// Like [`restore`], but `write_db` creates the database at the given path, after the options have been checked.
@@ -113,7 +121,7 @@ fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own
     write_log(&options.disk, dir, &members, own, last)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
-    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped, repeats_ids, warnings: Vec::new() })
+    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped, repeats_ids, log_entries: 0, warnings: Vec::new() })
 }
 
 fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
@@ -157,14 +165,15 @@ fn copy_by_checksums(options: &RestoreOptions, checksums: &Path, to: &Path) -> R
     Ok(corrected)
 }
 
-/// Copies the database without the checksum at its end, and verifies it unless `skip_hash_check` is set.
-fn copy_checked(options: &RestoreOptions, to: &Path) -> Result<(), ToolError> {
+/// Copies the database without the checksum at its end, and verifies it unless `skip_hash_check` is set. Returns
+/// whether the checksum is right.
+fn copy_checked(options: &RestoreOptions, to: &Path) -> Result<bool, ToolError> {
     let source = SnapshotFile::open(options.disk.as_ref(), &options.snapshot, Open::Read)?;
     if !source.has_hash() && !options.skip_hash_check {
         return Err(ToolError::NoChecksum);
     }
     let hash = source.copy_database(options.disk.as_ref(), to)?;
-    if options.skip_hash_check { Ok(()) } else { hash.require_right() }
+    if options.skip_hash_check { Ok(matches!(hash, StoredHash::Right)) } else { hash.require_right().map(|()| true) }
 }
 
 /// Also sets the applied entry to the last bootstrap entry. Returns the ids of the old members as text.

@@ -5,7 +5,8 @@ use std::path::Path;
 use datadir::boot::InitialMember;
 use datadir::restore::{Bump, RestoreOptions, ToolError, check_restore, lag_of, restore};
 use disk::{Disk, MemDisk};
-use proto::raftpb::{ConfChangeType, HardState};
+use proto::etcdserverpb::V2Request;
+use proto::raftpb::{ConfChangeType, EntryType, HardState};
 use sha2::{Digest, Sha256};
 use state::{State, StateOptions, Version};
 use wal::MemberDir;
@@ -179,4 +180,73 @@ fn the_advice_about_the_log_fits_where_it_is() {
     assert!(lag("/copy/snap/db").unwrap().starts_with("the log of this member is elsewhere"));
     disk.remove_file(Path::new("/copy/checksums")).unwrap();
     assert_eq!(lag("/copy/snap/db"), None);
+}
+
+fn for_one_member(disk: &MemDisk) -> RestoreOptions {
+    let initial_cluster = vec![InitialMember { name: "a".into(), peer_urls: url("a") }];
+    RestoreOptions { initial_cluster, ..options(disk, DB) }
+}
+
+#[test]
+fn one_member_gets_the_writes_of_the_log_beside_the_database() {
+    let history = five_entries().put("b", "committed").put("b", "acknowledged");
+    for (snapshot_index, commit, is_running) in [(0, 7, false), (0, 6, false), (4, 6, false), (4, 7, true)] {
+        let disk = empty_dir();
+        history.write_log(&disk, snapshot_index, commit);
+        let _running = Some(history.up_to(4).write_database(&disk)).filter(|_| is_running);
+        let source = read(&disk, DB);
+        let restored = restore(&for_one_member(&disk)).unwrap();
+        assert_eq!((restored.log_entries, restored.warnings.len()), (3, usize::from(is_running)));
+        assert_eq!(value_of_b(&disk), "acknowledged");
+        assert_eq!(restored_state(&disk).image().revision(), 7);
+        assert!(read(&disk, DB) == source, "the source must not change");
+    }
+}
+
+#[test]
+fn the_log_leaves_a_database_of_3_4_without_a_term() {
+    let version =
+        V2Request { id: 1, method: "PUT".into(), path: "/0/version".into(), val: "3.4.0".into(), ..Default::default() };
+    let history = five_entries().of_release(Version::V3_4);
+    let disk =
+        history.entry(EntryType::EntryNormal, state::v2::encode_request(&version)).put("b", "last").directory(7, 6);
+    restore(&for_one_member(&disk)).unwrap();
+    assert_eq!(value_of_b(&disk), "last");
+    assert_eq!(restored_state(&disk).consistent(), mvcc::EntryId { term: 0, index: 1 });
+}
+
+#[test]
+fn writes_of_the_log_that_cannot_be_restored_stop_the_restore() {
+    let for_two = five_entries().directory(5, 4);
+    let with_gap = empty_dir();
+    five_entries().write_log(&with_gap, 5, 5);
+    five_entries().up_to(3).write_database(&with_gap);
+    for (options, why) in [
+        (options(&for_two, DB), "all members must get the same data"),
+        (
+            for_one_member(&with_gap),
+            "they can't be applied: the database ends at entry 3, but the log begins after entry 5",
+        ),
+    ] {
+        let refusal = restore(&options).unwrap_err().to_string();
+        assert_eq!(refusal, format!("the log in /data/member/wal has writes that the database lacks, and {why}"));
+        assert!(!options.disk.exists(Path::new("/new")).unwrap());
+    }
+}
+
+#[test]
+fn a_log_is_not_applied_to_a_snapshot_file_or_to_the_database_of_another_log() {
+    let longer = five_entries().put("b", "later");
+    let beside_snapshot = empty_dir();
+    longer.write_log(&beside_snapshot, 0, 6);
+    write(&beside_snapshot, DB, &read(&save(&five_entries()), "/saved"));
+    assert!(restore(&for_one_member(&beside_snapshot)).unwrap().warnings.is_empty());
+    assert_eq!(value_of_b(&beside_snapshot), "needle");
+
+    let mixed = empty_dir();
+    longer.write_log(&mixed, 0, 6);
+    History::founded_by(&[1]).in_term(3).put("b", "other").write_database(&mixed);
+    let warnings = restore(&for_one_member(&mixed)).unwrap().warnings;
+    assert!(warnings.len() == 1 && warnings[0].contains("because it belongs to another log"), "{warnings:?}");
+    assert_eq!(value_of_b(&mixed), "other");
 }

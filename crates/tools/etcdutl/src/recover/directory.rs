@@ -7,13 +7,12 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use datadir::boot::foreign::CertainMembers;
+use datadir::restore::{foreign_log_evidence, replay_options};
 use mvcc::{EntryId, RangeQuery, SnapshotSource};
 use proto::etcdserverpb::{AlarmType, Metadata};
 use proto::walpb;
 use sha2::{Digest, Sha256};
-use state::quota::Quota;
-use state::{State, StateOptions, V2Snapshot};
+use state::{State, StateOptions};
 use wal::{CommitMark, Contents, LogStart, SnapFiles};
 
 use super::choice::{Kind, Summary};
@@ -22,7 +21,6 @@ use super::losses::Losses;
 use super::overlay::OverlayDisk;
 use super::{CORRUPT, Failure, HAS_ALARMS, member_name};
 
-const CACHE_BYTES: usize = 16 << 20;
 const TORN: &str = "has a log that ends within a record, after a crash or an incomplete copy. Unless the member has \
                     crashed, later writes may be lost";
 
@@ -156,16 +154,7 @@ impl Directory {
 
     /// The evidence, if there is any, that this log can't be the one that produced the state.
     pub fn foreign_log_evidence(&self, state: &State) -> mvcc::Result<Option<String>> {
-        let EntryId { term, index } = state.consistent();
-        // etcd 3.4 stores no term.
-        let other = self.log.entries.iter().find(|entry| entry.index == index && term != 0 && entry.term != term);
-        let by_term = other.filter(|_| !self.has_replaced_tail(state)).map(|entry| {
-            format!(
-                "it belongs to another log: its entry {index} has term {term}, that of this log term {}",
-                entry.term
-            )
-        });
-        Ok(CertainMembers::of(&self.start.record, &self.log.entries).contradict(state.image(), index)?.or(by_term))
+        foreign_log_evidence(&self.start, &self.log, state)
     }
 
     /// Whether a later leader has replaced uncommitted entries of this log by those that the state has.
@@ -234,15 +223,7 @@ impl Directory {
 
 /// The options for a database that a log continues from `start`. The file is only read.
 pub fn state_options(path: &Path, member_id: u64, start: &LogStart) -> StateOptions {
-    let record = &start.record;
-    let snapshot = V2Snapshot { index: record.index, term: record.term, json: start.json.clone() };
-    StateOptions {
-        v2_snapshot: (record.index > 0).then_some(snapshot),
-        snapshot_conf_state: record.conf_state.clone().filter(|_| record.index > 0),
-        quota: Quota::Off,
-        cache_bytes: CACHE_BYTES,
-        ..StateOptions::new(Arc::new(OverlayDisk), path, member_id)
-    }
+    replay_options(Arc::new(OverlayDisk), path, member_id, start)
 }
 
 fn checked(state: State) -> Result<State, Unusable> {

@@ -19,16 +19,16 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, Repeated, Values, print};
+use cli::{Command, Invocation, Repeated, TypedFlag, Values, print};
 use ctl_common::archive::{KEY_COMMAND, KEY_FILE};
 use ctl_common::offline::{
-    self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+    DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
 };
 use datadir::restore::Bump;
 
 use crate::archive::raise::{BUMP_REVISION, Raise};
 use crate::archive::restore::OLD_ID;
-use crate::output::Output;
+use crate::output::{Output, SNAPSHOT_FILE};
 use choice::Witnesses;
 use files::Files;
 use report::Plan;
@@ -53,6 +53,7 @@ cli::flags! {
     INITIAL_CLUSTER;
     INITIAL_CLUSTER_TOKEN;
     INITIAL_ADVERTISE_PEER_URLS;
+    SNAPSHOT_FILE;
     BUMP_REVISION;
     KEEP_SNAPSHOT: String = "keep-snapshot", "",
         "also save the chosen state in this new snapshot file, for restoring the other members";
@@ -71,7 +72,9 @@ pub const COMMAND: Command = Command {
         "  @NAME@ recover m1.etcd m2.etcd --endpoints 10.0.0.3:2379 --archive s3://backups/etcd --dry-run\n",
         "  @NAME@ recover m1.etcd --archive s3://backups/etcd --name m1 --data-dir m1.new \\\n",
         "    --initial-cluster-token recovered --initial-cluster m1=http://10.0.0.1:2380 \\\n",
-        "    --initial-advertise-peer-urls http://10.0.0.1:2380",
+        "    --initial-advertise-peer-urls http://10.0.0.1:2380\n",
+        "  # one file for the `snapshot restore` of all members\n",
+        "  @NAME@ recover m1.etcd m2.etcd --snapshot-file recovered.db",
     ),
     flags: FLAGS,
     run: Some(run),
@@ -94,7 +97,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if directories.is_empty() && flags.get(ENDPOINTS).is_empty() && flags.get(ARCHIVE).is_empty() {
         return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
     }
-    let (target, kept) = (Output::Directory(offline::cluster_options(flags)?), kept_snapshot(flags)?);
+    let (target, kept) = (Output::read(flags)?, kept_snapshot(flags)?);
+    if let Output::SnapshotFile(path) = &target {
+        if kept.is_some() {
+            return Err(Exit::bad_args("--snapshot-file and --keep-snapshot cannot be combined"));
+        }
+        refuse_existing(SNAPSHOT_FILE, path)?;
+    }
     let has_several = target.member_count() > 1;
     let raise = Raise::read(flags, target.member_count() == 1)?.counted_from(RAISE_ORIGIN);
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
@@ -188,11 +197,19 @@ fn scratch_parent(target: Option<&Path>) -> PathBuf {
 fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
     match flags.get(KEEP_SNAPSHOT) {
         "" => Ok(None),
-        path if Path::new(path).exists() => Err(Exit::bad_args(format!(
-            "--keep-snapshot: {path} exists; choose another name, and restore all members from that file"
-        ))),
-        path => Ok(Some(path.into())),
+        path => refuse_existing(KEEP_SNAPSHOT, Path::new(path)).map(|()| Some(path.into())),
     }
+}
+
+/// Some members may have been restored from the file already.
+fn refuse_existing(flag: TypedFlag<String>, path: &Path) -> Result<(), Exit> {
+    if path.exists() {
+        let (name, path) = (flag.flag.name, path.display());
+        return Err(Exit::bad_args(format!(
+            "--{name}: {path} exists; choose another name, and restore all members from that file"
+        )));
+    }
+    Ok(())
 }
 
 fn refuse_inside_source(target: &Output, kept: Option<&Path>, directories: &[Files]) -> Result<(), Exit> {

@@ -173,6 +173,9 @@ impl Plan<'_> {
             "\nCreated {}. Keep the old members stopped, and use a new location for --archive-to.\n",
             self.target.path().display()
         );
+        if matches!(self.target, Output::SnapshotFile(_)) {
+            text += "For each member, run `snapshot restore` with this file and the member's cluster flags.\n";
+        }
         if self.target.member_count() > 1 {
             let bump = match self.bump_revision {
                 0 => String::new(),
