@@ -355,7 +355,7 @@ def a_restore_with_the_old_ids_removes_no_living_voter(c: Cluster) -> None:
     for member in everybody:
         c.wipe(member)
         flags = [f"--name=m{member}", f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), f"--data-dir={c.folder}/m{member}", *flags]
+        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), "--bump-revision=0", f"--data-dir={c.folder}/m{member}", *flags]
         subprocess.run(restore, check=True, capture_output=True)
     for member in everybody:
         c.join(member, "--autopilot")

@@ -176,6 +176,8 @@ class Cluster(harness.Cluster):
 
     def restore(self, member: int, file: str) -> None:
         place = [f"--initial-cluster={self.initial_cluster(range(self.size))}", f"--initial-advertise-peer-urls={self.peer_url(member)}"]
+        # With the default raise, members from different files would refuse each other.
+        place.append("--bump-revision=0")
         self.etcdutl("snapshot", "restore", self.folder / file, f"--name=m{member}", "--data-dir", self.folder / f"m{member}", *place)
 
     def recover(self, *sources: Word, says: str = "has a damaged database") -> Server:

@@ -90,7 +90,7 @@ def etcd_has_different_revisions(c: Cluster) -> None:
             c.servers[member].wipe()
         for member, file in enumerate(files, 1):
             place = [f"--initial-cluster={c.initial_cluster([1, 2, 3])}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-            target = [f"--name=m{member}", f"--data-dir={c.folder}/m{member}"]
+            target = [f"--name=m{member}", f"--data-dir={c.folder}/m{member}", "--bump-revision=0"]
             output(c.attempt("etcdutl", "snapshot", "restore", f"{c.folder}/{file}.db", *target, *place))
             c.launch(member, programs=c.reference)
 

@@ -71,7 +71,7 @@ class _Release:
 
     def snapshot(self) -> Iterator[str]:
         data = self.folder / "from-snapshot"
-        self.programs.run("etcdutl", "snapshot", "restore", self.folder / "snapshot.db", "--data-dir", data)
+        self.programs.run("etcdutl", "snapshot", "restore", self.folder / "snapshot.db", "--bump-revision", 0, "--data-dir", data)
         yield from self._open(data)
 
     def archive(self) -> Iterator[str]:

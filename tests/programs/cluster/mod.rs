@@ -8,6 +8,7 @@ mod learners;
 mod lines;
 mod membership;
 mod proxy;
+mod restore;
 mod serving;
 mod usage;
 

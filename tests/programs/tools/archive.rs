@@ -369,6 +369,24 @@ fn the_advised_raise_covers_the_whole_restored_revision() {
 }
 
 #[test]
+fn the_other_members_get_the_id_and_the_revision_of_a_recovered_one() {
+    let site = Site::new("others");
+    drop(site.server_at(free_ports(2), "data", &[]));
+    let member = |name: &str, bump: i64| {
+        let cluster = "--initial-cluster a=http://a:1,b=http://b:1";
+        format!("--name {name} --data-dir {name}{bump} {cluster} --initial-advertise-peer-urls http://{name}:1")
+    };
+    for bump in [0, BUMP] {
+        let recover = format!("etcdutl recover data --yes --keep-snapshot {bump}.db --bump-revision {bump}");
+        let output = site.succeeds(&format!("{recover} {}", member("a", bump)));
+        let advised = output.split('`').nth(1).expect("a command");
+        site.succeeds(&format!("etcdutl {advised} {}", member("b", bump)));
+        // The command refuses sources of different clusters, or with different revisions.
+        assert_eq!(site.json(&format!("etcdutl recover a{bump} b{bump} --dry-run"))["revision"], 1 + bump);
+    }
+}
+
+#[test]
 fn members_of_a_cluster_are_restored_alike_and_never_with_the_old_id() {
     let (site, port) = (Site::new("ids"), free_ports(2));
     let server = site.archiving_at(port, "data", &[]);

@@ -176,8 +176,7 @@ fn future_watches(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> 
             .so("They get no event until the cluster reaches that revision, and no error.");
     let evidence =
         format!("One has asked for revision {wanted}, but the cluster is at {revision}. That happens after a restore.");
-    let remedy =
-        "Restart these clients. Next time, restore with --bump-revision and --mark-compacted (docs/restore.md).";
+    let remedy = "Restart these clients. Next time, let the restore raise the revision above theirs (docs/restore.md).";
     Some(ahead.complete_finding(finding, &evidence, remedy))
 }
 

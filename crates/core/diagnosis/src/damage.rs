@@ -198,8 +198,8 @@ fn diverged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         ))
         .so("Acknowledged writes may be gone, as when a majority has started from older copies of its data.")
         .remedy(
-            "Restore the file `db` there with `etcdutl snapshot restore --skip-hash-check`, and compare its keys with those of \
-             the cluster. This finding ends when you move that directory away.",
+            "Restore the file `db` there with `etcdutl snapshot restore --skip-hash-check --bump-revision 0`, and compare its \
+             keys with those of the cluster. This finding ends when you move that directory away.",
         )
 }
 

@@ -38,6 +38,9 @@ static ROOT: Command = Command {
                     name: "restore",
                     args_usage: "<filename> --data-dir {output dir} [options]",
                     short: "Restores a snapshot file to a new data directory",
+                    long: "Restores a snapshot file to a new data directory.\n\n\
+                           Clients may have seen revisions that the file lacks. So the command raises the revision, and marks it as\n\
+                           compacted. Watchers then read everything again. Restore all members from one file, with the same flags.",
                     example: concat!(
                         "  @NAME@ snapshot restore backup.db --data-dir restored.etcd\n",
                         "  # for one of three members; run it for each of them\n",
@@ -45,8 +48,8 @@ static ROOT: Command = Command {
                         "    --initial-cluster-token restored \\\n",
                         "    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\\n",
                         "    --initial-advertise-peer-urls http://10.0.0.1:2380\n",
-                        "  # raise the revision, for clients that store revisions\n",
-                        "  @NAME@ snapshot restore backup.db --bump-revision 1000000000 --mark-compacted",
+                        "  # keep the revision and the history, if no write was lost\n",
+                        "  @NAME@ snapshot restore backup.db --bump-revision 0",
                     ),
                     flags: offline::RESTORE_FLAGS,
                     run: Some(offline::snapshot_restore),

@@ -1,5 +1,5 @@
 //! Restores one snapshot as a new cluster, each member with the tool of its own program. The members must find each
-//! other, since all tools create the same ids.
+//! other, since all tools create the same ids if they keep the revision.
 
 use super::client::MemberClient;
 use super::member::{Member, MemberAddress};
@@ -18,6 +18,8 @@ pub struct ReleaseTools {
     pub server: PathBuf,
     /// `etcdutl`, or an `etcdctl` that can restore snapshots.
     pub tool: PathBuf,
+    pub restore_flags: &'static [&'static str],
+    /// Of the server.
     pub flags: Vec<String>,
 }
 
@@ -58,6 +60,7 @@ fn restore(tools: &ReleaseTools, file: &Path, member: &Member) -> Result<(), Box
         .env("ETCDCTL_API", "3")
         .args(["snapshot", "restore"])
         .arg(file)
+        .args(tools.restore_flags)
         .arg("--data-dir")
         .arg(&member.data)
         .args(["--name", &member.name, "--initial-cluster", &member.initial.0])

@@ -245,16 +245,24 @@ impl Interchange<'_> {
 
     fn tools(&self, ours: bool) -> ReleaseTools {
         let side = self.side(ours);
-        ReleaseTools { server: side.folder.join("etcd"), tool: side.restorer(), flags: side.flags.clone() }
+        // The contents are compared with their revision and their history, which etcd's tools keep by default.
+        let restore_flags: &[&str] = if ours { &["--bump-revision=0"] } else { &[] };
+        ReleaseTools {
+            server: side.folder.join("etcd"),
+            tool: side.restorer(),
+            restore_flags,
+            flags: side.flags.clone(),
+        }
     }
 
     fn restore(&self, ours: bool, file: &Path, target: &Path) -> Result<(), BoxError> {
-        let tool = self.side(ours).restorer();
+        let ReleaseTools { tool, restore_flags, .. } = self.tools(ours);
         let peer = format!("http://127.0.0.1:{}", self.port + 1);
         let output = Command::new(tool)
             .env("ETCDCTL_API", "3")
             .args(["snapshot", "restore"])
             .arg(file)
+            .args(restore_flags)
             .arg("--data-dir")
             .arg(target)
             .args(["--initial-cluster", &format!("default={peer}"), "--initial-advertise-peer-urls", &peer])

@@ -42,6 +42,8 @@ impl Processes {
             remove(&self.data_dir(*machine))?;
             let mut restore = Command::new(self.programs.path(Program::Current, "etcdutl"));
             restore.args(["snapshot", "restore"]).arg(&snapshot).arg("--data-dir").arg(self.data_dir(*machine));
+            // Like the restore of the simulation.
+            restore.arg("--bump-revision=0");
             restore.arg(format!("--name=m{machine}")).arg(&token).arg(initial_cluster(machines));
             succeed(restore.arg(format!("--initial-advertise-peer-urls={}", url(*machine, PEER_PORT))))?;
         }

@@ -120,7 +120,12 @@ impl Cluster<'_> {
         if restore.identity != Identity::SameToken {
             self.token.push_str("-restored");
         }
-        let bump = if restore.identity == Identity::Bumped { "--bump-revision=1000 --mark-compacted" } else { "" };
+        let bump = match restore.identity {
+            // The default raise would change the ID of the cluster.
+            Identity::SameToken => "--bump-revision=0",
+            Identity::NewToken => "",
+            Identity::Bumped => "--bump-revision=1000 --mark-compacted",
+        };
         let mut source = source.to_owned();
         if let Some(db) = source.strip_suffix(" --skip-hash-check").filter(|_| machines.len() > 1) {
             // Each machine gets a copy of the file. Beside a log that has more writes, the restore would be refused.

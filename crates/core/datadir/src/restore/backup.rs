@@ -10,15 +10,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use disk::Disk;
 use mvcc::{Bucket, MetaKey};
+use node::replacement::consistent_index;
 use proto::raftpb::{Entry, EntryType, HardState};
 use proto::walpb;
 use state::Command;
 use state::v2::CLUSTER_PREFIX;
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal, WalError};
 
-use super::open::{copy_pages, read_db};
+use super::file::revision_of;
+use super::member_log::MemberLog;
+use super::open::{copy_pages, edit_store, read_db};
 use super::unfinished::{self, Unfinished};
-use super::{ToolError, io_error};
+use super::{Bump, ToolError, io_error};
 
 /// Buckets that the new cluster fills itself.
 const OF_CLUSTER: [Bucket; 3] = [Bucket::Members, Bucket::MembersRemoved, Bucket::Cluster];
@@ -33,6 +36,8 @@ pub struct BackupOptions {
     pub backup_wal_dir: Option<PathBuf>,
     /// Whether to copy v3 keys. The member must then not be running.
     pub with_v3: bool,
+    /// Added to the revision of the source, whose history then counts as compacted. 0 keeps both.
+    pub bump_revision: i64,
     /// New, unique ids for the member and its cluster.
     pub node_id: u64,
     pub cluster_id: u64,
@@ -66,22 +71,24 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
     // Without a file, only the whole log has the v2 tree.
     let start = SnapFiles::new(options.disk.clone(), &from.snap()).newest_start(&records)?.unwrap_or_default();
     let (start, mut contents) = start.read(&records, |at| wal::read_all(disk, from.wal(), at))?;
-    let left_out = omit_entries(&mut contents.entries, options.with_v3)?;
+    let mut entries = contents.entries.clone();
+    let left_out = omit_entries(&mut entries, options.with_v3)?;
     // A member records its commit index only with its next write. The log contains all entries to which it has
     // responded, and `--force-new-cluster` only keeps committed ones.
     if let Some(last) = contents.entries.last() {
         contents.hard_state.commit = contents.hard_state.commit.max(last.index);
     }
+    let log = MemberLog { start, contents };
     let write = || {
         match &database {
-            Some(database) => copy_database(options, database, &to.db())?,
-            None => empty_database(options, &to.db(), contents.hard_state.commit)?,
+            Some(database) => copy_database(options, database, &log, &to.db())?,
+            None => database_without_keys(options, &from, &log, &to)?,
         }
-        SnapFiles::new(options.disk.clone(), &to.snap()).save(&start.to_file())?;
+        SnapFiles::new(options.disk.clone(), &to.snap()).save(&log.start.to_file())?;
         // Use the record of the snapshot file, if there is one. The record in the source's log contains no members up
         // to 3.4.
-        let record = Some(start.record).filter(|record| record.index > 0);
-        write_log(options, to.wal(), contents.hard_state, contents.entries, record)
+        let record = Some(log.start.record.clone()).filter(|record| record.index > 0);
+        write_log(options, to.wal(), log.contents.hard_state, entries, record)
     };
     // Files that something else has put there must not be removed.
     if disk.exists(&to.member()).unwrap_or(true) && !unfinished::is_marked(disk, to.data_dir()) {
@@ -117,8 +124,18 @@ fn is_attributes(path: &str) -> bool {
     member.is_some_and(|member| member.ends_with("/attributes"))
 }
 
-fn copy_database(options: &BackupOptions, from: &bolt::Db, to: &Path) -> Result<(), ToolError> {
-    copy_pages(options.disk.as_ref(), &from.read(), to)?;
+fn copy_database(options: &BackupOptions, from: &bolt::Db, log: &MemberLog, to: &Path) -> Result<(), ToolError> {
+    let disk = &options.disk;
+    copy_pages(disk.as_ref(), &from.read(), to)?;
+    if options.bump_revision > 0 {
+        // Transactions compare revisions, so they must be applied before the revision is raised.
+        if log.is_ahead_of(consistent_index(disk, to)?) {
+            let mut replay = log.open(disk, to)?;
+            replay.apply()?;
+            replay.commit()?;
+        }
+        edit_store(disk, to, |store| Bump::By(options.bump_revision).apply(store))?;
+    }
     let copy = bolt::Db::open(options.disk.clone(), to, bolt::Options::default())?;
     let mut tx = copy.write()?;
     let existing = tx.buckets()?;
@@ -128,6 +145,22 @@ fn copy_database(options: &BackupOptions, from: &bolt::Db, to: &Path) -> Result<
         tx.delete_bucket(bucket)?;
     }
     tx.commit()?;
+    Ok(())
+}
+
+fn database_without_keys(
+    options: &BackupOptions,
+    from: &MemberDir,
+    log: &MemberLog,
+    to: &MemberDir,
+) -> Result<(), ToolError> {
+    // The v2 keys can be saved even if the database is damaged.
+    let revision = revision_of(&options.disk, &from.db()).unwrap_or(1);
+    empty_database(options, &to.db(), log.contents.hard_state.commit)?;
+    if options.bump_revision > 0 {
+        let bump = Bump::To(revision.saturating_add(options.bump_revision));
+        edit_store(&options.disk, &to.db(), |store| bump.apply(store))?;
+    }
     Ok(())
 }
 

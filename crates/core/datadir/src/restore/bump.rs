@@ -3,11 +3,17 @@
 
 use mvcc::Store;
 
+/// More revisions than a cluster writes between a backup and its restore.
+pub const USUAL_BUMP: i64 = 1_000_000_000;
+
 /// How to raise the revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bump {
     /// Keeps the revision and the history.
     None,
+    /// Adds [`USUAL_BUMP`] although nobody has asked for it. The cluster then gets an ID of its own, because other
+    /// members may be restored by tools that add nothing.
+    Default,
     /// Adds this positive number.
     By(i64),
     /// Goes to this revision, unless the database has reached it.
@@ -24,6 +30,7 @@ impl Bump {
     pub fn amount(self, revision: i64) -> i64 {
         match self {
             Bump::None => 0,
+            Bump::Default => USUAL_BUMP,
             Bump::By(amount) => amount,
             Bump::To(target) => (target - revision).max(0),
         }
@@ -44,4 +51,10 @@ impl Bump {
 pub struct Bumped {
     pub from: i64,
     pub to: i64,
+}
+
+/// What a second restore must add once clients have used a state with this revision. It covers that whole revision,
+/// because the second restore may begin with a much older backup.
+pub fn next_bump(revision: i64) -> i64 {
+    revision.saturating_add(USUAL_BUMP)
 }

@@ -10,7 +10,7 @@ use wal::MemberDir;
 
 use super::companions::checksums_to_update;
 use super::open::{check_pages, open_db, read_db, read_store};
-use super::{ToolError, io_error};
+use super::{ToolError, io_error, live};
 
 /// The key of a record is a revision; a tombstone has one more byte.
 const REVISION_BYTES: usize = 17;
@@ -103,6 +103,27 @@ fn walk_record(
         alive.insert(kv.key);
     }
     Ok(())
+}
+
+/// The revision at which a member would start with this file. Reads only a few pages, also while a member runs on it.
+pub fn revision_of(disk: &Arc<dyn Disk>, path: &Path) -> Result<i64, ToolError> {
+    let read = || -> Result<i64, ToolError> {
+        let options = bolt::Options { read_only: true, ..bolt::Options::default() };
+        let tx = open_db(&live::unlocked(disk), path, options)?.read();
+        let mut revisions = Vec::new();
+        if let Some(records) = tx.bucket(Bucket::Key.name().as_bytes())? {
+            revisions.extend(records.cursor().last()?.map(|(key, _)| key));
+        }
+        // A compaction may have dropped the last record.
+        if let Some(meta) = tx.bucket(Bucket::Meta.name().as_bytes())? {
+            revisions.extend(meta.get(MetaKey::ScheduledCompact.bytes())?);
+            revisions.extend(meta.get(MetaKey::FinishedCompact.bytes())?);
+        }
+        let parsed = revisions.iter().filter_map(|bytes| Revision::from_bytes(bytes.get(..REVISION_BYTES)?));
+        Ok(parsed.map(|revision| revision.main).fold(1, i64::max))
+    };
+    // A running member may reuse a page meanwhile.
+    read().or_else(|_| read()).or_else(|_| read())
 }
 
 /// HashKV at `revision` (0 = newest), equal to the response of a server with this file. Does not change the file.

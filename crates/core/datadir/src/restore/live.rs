@@ -13,9 +13,13 @@ const OPEN_ATTEMPTS: usize = 5;
 /// Only a member that writes pages faster than they can be copied needs more than a few.
 const ROUNDS_MAX: usize = 1000;
 
+pub(super) fn unlocked(disk: &Arc<dyn Disk>) -> Arc<dyn Disk> {
+    Arc::new(Unlocked(disk.clone()))
+}
+
 /// The last commit of a database, if this file has its checksums. Pages may change while it is open.
 pub(super) fn open_checked(disk: &Arc<dyn Disk>, db: &Path, checksums: &Path) -> Option<bolt::Db> {
-    let unlocked: Arc<dyn Disk> = Arc::new(Unlocked(disk.clone()));
+    let unlocked = unlocked(disk);
     let options = bolt::Options { read_only: true, checksums: Some(checksums.to_owned()), ..bolt::Options::default() };
     // A caller that continues without checksums gets the same errors again, and reports them.
     let open = || bolt::Db::open(unlocked.clone(), db, options.clone()).ok();

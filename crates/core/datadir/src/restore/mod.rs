@@ -16,7 +16,7 @@ pub(crate) mod unfinished;
 mod verify;
 
 pub use backup::{BackupOptions, OmittedEntries, backup};
-pub use bump::{Bump, Bumped};
+pub use bump::{Bump, Bumped, USUAL_BUMP, next_bump};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
 pub use lag::{data_dir_of, lag_of};
 pub use member_log::{foreign_log_evidence, replay_options};

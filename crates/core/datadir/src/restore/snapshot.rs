@@ -6,9 +6,10 @@ use std::sync::Arc;
 use disk::{Disk, Open};
 use mvcc::{Bucket, EntryId, Store};
 use node::cluster_id;
+use proto::etcdserverpb::Metadata;
 use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
-use state::members::{Member, id_text};
+use state::members::{Member, id_text, restored_cluster_id};
 use state::{State, StateOptions, V2Snapshot};
 use wal::layout::{self, Owner, Parent};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
@@ -45,7 +46,7 @@ pub struct Restored {
     pub cluster_id: u64,
     pub members: Vec<Member>,
     pub bumped: Option<Bumped>,
-    /// Whether the old cluster had several members, and the new one has the id of one of them again.
+    /// Whether the old cluster had several members, which the new one may accept because it has their ids again.
     pub repeats_ids: bool,
     /// How many entries were applied from the log beside the database.
     pub log_entries: u64,
@@ -97,7 +98,8 @@ pub fn restore_with<E: From<ToolError>>(
     })
 }
 
-/// Fails like [`restore`] for wrong options, and changes nothing. Returns the id of the new cluster.
+/// Fails like [`restore`] for wrong options, and changes nothing. Returns the id that etcd derives for the new
+/// cluster.
 pub fn check_restore(options: &RestoreOptions) -> Result<u64, ToolError> {
     Ok(cluster_id(&check(options)?.1.iter().map(|member| member.id).collect::<Vec<_>>()))
 }
@@ -118,10 +120,13 @@ fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own
         let old_ids = replace_members(store, &members, last)?;
         Ok((options.bump.apply(store)?, old_ids))
     })?;
-    write_log(&options.disk, dir, &members, own, last)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-    let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
-    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped, repeats_ids, log_entries: 0, warnings: Vec::new() })
+    let by_default = bumped.filter(|_| options.bump == Bump::Default);
+    let cluster_id = by_default.map_or(cluster_id(&ids), |bumped| restored_cluster_id(cluster_id(&ids), bumped.to));
+    write_log(&options.disk, dir, &members, Metadata { node_id: own, cluster_id }, last)?;
+    let has_old_id = ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
+    let repeats_ids = has_old_id && old_ids.len() > 1 && by_default.is_none();
+    Ok(Restored { cluster_id, members, bumped, repeats_ids, log_entries: 0, warnings: Vec::new() })
 }
 
 fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
@@ -197,7 +202,7 @@ fn write_log(
     disk: &Arc<dyn Disk>,
     dir: &MemberDir,
     initial_members: &[Member],
-    own: u64,
+    Metadata { node_id: own, cluster_id }: Metadata,
     last: EntryId,
 ) -> Result<(), ToolError> {
     let conf_state =
@@ -213,7 +218,6 @@ fn write_log(
         entries: bootstrap_entries(initial_members),
         snapshot: Some(walpb::Snapshot { index, term, conf_state: Some(conf_state) }),
     };
-    let ids: Vec<u64> = initial_members.iter().map(|member| member.id).collect();
-    Wal::create_with(disk.clone(), dir.wal(), own, cluster_id(&ids), &initial, wal::Options::default())?.close()?;
+    Wal::create_with(disk.clone(), dir.wal(), own, cluster_id, &initial, wal::Options::default())?.close()?;
     Ok(())
 }

@@ -130,18 +130,32 @@ fn a_downgrade_names_a_higher_cluster_version_and_needs_force_without_a_log() {
     assert!(matches!(down(&without_term, true), Err(ToolError::NoStorageVersion)));
 }
 
-fn back_up(disk: &MemDisk, with_v3: bool) -> Result<OmittedEntries, ToolError> {
-    let (disk, data_dir, backup_dir) = (shared(disk), "/data".into(), "/copy".into());
-    backup(&BackupOptions {
-        disk,
-        data_dir,
+fn backup_options(disk: &MemDisk, with_v3: bool) -> BackupOptions {
+    BackupOptions {
+        disk: shared(disk),
+        data_dir: "/data".into(),
         wal_dir: None,
-        backup_dir,
+        backup_dir: "/copy".into(),
         backup_wal_dir: None,
         with_v3,
+        bump_revision: 0,
         node_id: 7,
         cluster_id: 8,
-    })
+    }
+}
+
+fn back_up(disk: &MemDisk, with_v3: bool) -> Result<OmittedEntries, ToolError> {
+    backup(&backup_options(disk, with_v3))
+}
+
+#[test]
+fn a_backup_applies_the_log_before_it_raises_the_revision() {
+    let disk = five_entries().directory(5, 2);
+    backup(&BackupOptions { bump_revision: 1000, ..backup_options(&disk, true) }).unwrap();
+    let copy = mvcc::Store::open(shared(&disk), Path::new("/copy/member/snap/db"), mvcc::Options::default()).unwrap();
+    let image = copy.image();
+    assert_eq!((image.revision(), image.applied().index), (1005, 5));
+    assert_eq!(image.get_kv(b"b", 0).unwrap().unwrap().mod_revision, 3);
 }
 
 #[test]

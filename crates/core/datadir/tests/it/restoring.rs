@@ -250,3 +250,23 @@ fn a_log_is_not_applied_to_a_snapshot_file_or_to_the_database_of_another_log() {
     assert!(warnings.len() == 1 && warnings[0].contains("because it belongs to another log"), "{warnings:?}");
     assert_eq!(value_of_b(&mixed), "other");
 }
+
+#[test]
+fn only_the_default_raise_changes_the_cluster_id_and_alike_for_all_members() {
+    let restored = |history: &History, name: &str, bump| {
+        let disk = save(history);
+        let options = RestoreOptions { name: name.into(), peer_urls: url(name), bump, ..options(&disk, "/saved") };
+        let restored = restore(&options).unwrap();
+        let in_log = wal::identity(&disk, Path::new("/new/member/wal")).unwrap();
+        assert_eq!(in_log.cluster_id, restored.cluster_id);
+        (restored.cluster_id, restored_state(&disk).image().revision())
+    };
+    let history = five_entries();
+    let of_etcd = node::cluster_id(&["a", "b"].map(|name| node::member_id(&url(name), "token", None)));
+    assert_eq!(restored(&history, "a", Bump::None), (of_etcd, 5));
+    assert_eq!(restored(&history, "a", Bump::By(1_000_000_000)), (of_etcd, 1_000_000_005));
+    let (by_default, revision) = restored(&history, "a", Bump::Default);
+    assert!(by_default != of_etcd && revision == 1_000_000_005);
+    assert_eq!(restored(&history, "b", Bump::Default), (by_default, revision));
+    assert_ne!(restored(&history.up_to(4), "b", Bump::Default).0, by_default, "another file");
+}

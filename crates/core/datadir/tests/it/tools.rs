@@ -186,6 +186,7 @@ fn a_backup_begins_a_cluster_of_its_own() {
             backup_dir: dir.into(),
             backup_wal_dir: None,
             with_v3,
+            bump_revision: 1000,
             node_id: 7,
             cluster_id: 8,
         })
@@ -202,6 +203,9 @@ fn a_backup_begins_a_cluster_of_its_own() {
         copy.wait(Duration::from_secs(6));
         assert_eq!(copy.booted.reader.view().v2().value("/1/k24"), Some("v"), "{dir}");
         assert_eq!(copy.get("v3").as_deref(), v3, "{dir}");
+        // The database of the running member may lack the put.
+        assert!((1001..=1002).contains(&copy.revision()), "{dir}");
+        assert_eq!(copy.booted.reader.view().compact_revision(), copy.revision(), "{dir}");
         copy.put("more", "x", 0).unwrap();
         copy.stop();
     }

@@ -4,6 +4,7 @@ mod apply;
 mod change;
 mod json;
 mod learner_limit;
+mod restored_id;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ pub(crate) use apply::{replay_attributes, replay_conf_change, replay_recorded_at
 pub use change::{ConfChangeRules, MemberChange};
 pub use json::{Attributes, ChangeContext, RaftAttributes};
 pub use learner_limit::{UndecidedLearner, adds_learner, with_learner_limit};
+pub use restored_id::{restore_mismatch, restored_cluster_id};
 pub(crate) use source::MembershipSource;
 
 /// A member. Its serialised form is used in buckets and conf changes.

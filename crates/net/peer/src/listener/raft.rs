@@ -34,6 +34,7 @@ pub(super) fn check_compatibility(shared: &TransportContext, request: &HeaderMap
             "remote-peer-server-minimum-cluster-version" = headers::text(request, headers::MIN_CLUSTER),
             "remote-peer-cluster-id" = headers::text(request, headers::CLUSTER_ID),
             "remote-peer-id" = %format_args!("{from:x}"),
+            reason = headers::mismatch_reason(request, identity),
             "{message}"
         );
     };

@@ -86,6 +86,7 @@ fn check_response(peer: &Peer, response: &Response<Bytes>) -> Result<(), PostErr
                     "remote-peer-id" = %remote_peer_id,
                     "remote-peer-cluster-id" = headers::text(response.headers(), headers::CLUSTER_ID),
                     "local-member-cluster-id" = %format!("{:x}", peer.shared.config.identity.cluster),
+                    reason = headers::mismatch_reason(response.headers(), &peer.shared.config.identity),
                     "request sent was ignored due to cluster ID mismatch"
                 ),
                 _ => tracing::error!(

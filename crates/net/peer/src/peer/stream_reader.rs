@@ -178,6 +178,7 @@ fn log_ignored(peer: &Peer, response: &HeaderMap, error: &str) {
             "local-member-id" = %local_member_id,
             "local-member-cluster-id" = %format!("{:x}", peer.shared.config.identity.cluster),
             error,
+            reason = headers::mismatch_reason(response, &peer.shared.config.identity),
             "request sent was ignored by remote peer due to cluster ID mismatch"
         ),
         "incompatible version" => log_link!(

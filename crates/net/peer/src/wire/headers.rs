@@ -124,6 +124,11 @@ pub(crate) fn read_id(headers: &HeaderMap, name: HeaderName) -> Option<u64> {
     parse_id(text(headers, name))
 }
 
+/// Why the cluster ID in these headers differs from the own one, if that is known.
+pub(crate) fn mismatch_reason(headers: &HeaderMap, identity: &Identity) -> Option<&'static str> {
+    state::members::restore_mismatch(identity.cluster, read_id(headers, CLUSTER_ID)?)
+}
+
 /// The version in a header: 2.0.0 if it is missing, `None` if it is invalid.
 pub(crate) fn read_version(headers: &HeaderMap, name: HeaderName) -> Option<Version> {
     let text = match headers.get(name) {

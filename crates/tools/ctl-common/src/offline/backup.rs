@@ -21,6 +21,8 @@ cli::flags! {
     BACKUP_DIR: String = "backup-dir", "", "data directory to create", required();
     BACKUP_WAL_DIR: String = "backup-wal-dir", "", "separate WAL directory to create";
     WITH_V3: bool = "with-v3", "false", "also copy the v3 keys; waits until the member has stopped";
+    BUMP_REVISION: u64 = "bump-revision", "1000000000",
+        "number to add to the v3 revision, which is then marked as compacted; 0 keeps the revision and the history";
 }
 
 pub const COMMAND: Command = Command {
@@ -39,6 +41,7 @@ pub fn run(invocation: &Invocation) -> Result<(), Exit> {
         |typed: TypedFlag<String>| Some(invocation.flags.get(typed)).filter(|path| !path.is_empty()).map(PathBuf::from);
     let needed =
         |typed: TypedFlag<String>| path(typed).ok_or_else(|| Exit::error(format!("--{} is required", typed.flag.name)));
+    let bump_revision = i64::try_from(invocation.flags.get(BUMP_REVISION));
     let options = BackupOptions {
         disk: disk(),
         data_dir: needed(DATA_DIR)?,
@@ -46,6 +49,7 @@ pub fn run(invocation: &Invocation) -> Result<(), Exit> {
         backup_dir: needed(BACKUP_DIR)?,
         backup_wal_dir: path(BACKUP_WAL_DIR),
         with_v3: invocation.flags.get(WITH_V3),
+        bump_revision: bump_revision.map_err(|_| Exit::bad_args("--bump-revision is too large"))?,
         node_id: new_id(),
         cluster_id: new_id(),
     };

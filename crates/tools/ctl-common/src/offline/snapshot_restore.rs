@@ -3,8 +3,8 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use cli::Invocation;
 use cli::exit::Exit;
+use cli::{Invocation, Values};
 use datadir::restore::{self, Bump, Bumped, MemberDir, RestoreOptions, Restored, ToolError};
 use diagnosis::shell_word;
 
@@ -25,7 +25,9 @@ cli::flags! {
     INITIAL_ADVERTISE_PEER_URLS;
     SKIP_HASH_CHECK: bool = "skip-hash-check", "false",
         "do not compare the checksum (required if the file comes from a data directory)";
-    BUMP_REVISION: u64 = "bump-revision", "0", "number to add to the latest revision";
+    BUMP_REVISION: u64 = "bump-revision", "0",
+        "number to add to the latest revision; 0 keeps the revision and the history, as etcd does. Without this flag, \
+         1000000000 is added, the history is marked as compacted, and the cluster gets another ID than etcd gives it";
     MARK_COMPACTED: bool = "mark-compacted", "false",
         "mark all revisions before the new latest one as compacted (required with --bump-revision)";
     INITIAL_MEMORY_MAP_SIZE: u64 = "initial-memory-map-size", "10737418240",
@@ -38,14 +40,8 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("snapshot restore requires exactly one argument"));
     }
     let flags = &invocation.flags;
-    let (bump, mark_compacted) = (flags.get(BUMP_REVISION), flags.get(MARK_COMPACTED));
-    if (bump > 0) != mark_compacted {
-        return Err(Exit::bad_args("--mark-compacted required if --revision-bump > 0"));
-    }
-    let bump_revision = i64::try_from(bump).map_err(|_| Exit::bad_args("--bump-revision is too large"))?;
-    let (snapshot, skip_hash_check) = (invocation.file(0), flags.get(SKIP_HASH_CHECK));
-    let options =
-        RestoreOptions { snapshot, skip_hash_check, bump: Bump::of_flag(bump_revision), ..cluster_options(flags)? };
+    let (snapshot, skip_hash_check, bump) = (invocation.file(0), flags.get(SKIP_HASH_CHECK), bump(flags)?);
+    let options = RestoreOptions { snapshot, skip_hash_check, bump, ..cluster_options(flags)? };
     let fields = || {
         let dir = MemberDir::new(&options.data_dir, options.wal_dir.as_deref());
         let shown = |path: &Path| path.display().to_string().into();
@@ -69,11 +65,7 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
     for text in &restored.warnings {
         log::console("warn", CALLER, text, &[("path", options.snapshot.display().to_string().into())]);
     }
-    if restored.bumped.is_none() {
-        let text = "revisions after the snapshot will be used again; if watchers or Kubernetes have seen any, restore with \
-                    --bump-revision 1000000000 --mark-compacted";
-        log::console("warn", CALLER, text, &[]);
-    }
+    log_revision_advice(options.bump, restored.bumped);
     if restored.repeats_ids {
         let text = "the new cluster has the ids of the old one, so an old member could join it and undo the restore; \
                     keep the old data directories from starting, or restore with a new --initial-cluster-token";
@@ -81,6 +73,33 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
     }
     log::console("info", CALLER, "restored snapshot", &fields());
     Ok(())
+}
+
+/// The flags mean the same as in etcd. Without them, the revision is raised.
+fn bump(flags: &Values) -> Result<Bump, Exit> {
+    if !flags.is_given(BUMP_REVISION) && !flags.is_given(MARK_COMPACTED) {
+        return Ok(Bump::Default);
+    }
+    let amount = flags.get(BUMP_REVISION);
+    if (amount > 0) != flags.get(MARK_COMPACTED) {
+        return Err(Exit::bad_args("--mark-compacted required if --revision-bump > 0"));
+    }
+    i64::try_from(amount).map(Bump::of_flag).map_err(|_| Exit::bad_args("--bump-revision is too large"))
+}
+
+fn log_revision_advice(bump: Bump, bumped: Option<Bumped>) {
+    let Some(Bumped { to, .. }) = bumped else {
+        let text = "revisions after the snapshot will be used again, so watchers that have seen any will miss changes";
+        return log::console("warn", CALLER, text, &[]);
+    };
+    if bump == Bump::Default {
+        let text = "raised the revision and dropped the history, so that watchers read their keys again; \
+                    --bump-revision 0 keeps both, and gives the cluster the ID that etcd's tools give it";
+        log::console("info", CALLER, text, &[]);
+    }
+    let next = restore::next_bump(to);
+    let text = format!("if clients use this state and you restore again, add --bump-revision {next} --mark-compacted");
+    log::console("info", CALLER, &text, &[]);
 }
 
 /// How to go on if the log beside the database has writes that this restore can't apply.

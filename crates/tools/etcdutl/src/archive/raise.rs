@@ -12,8 +12,6 @@ pub const BUMP_REVISION: TypedFlag<u64> = TypedFlag::new(
 );
 /// Half of the revisions, which leaves enough for the new cluster.
 const BUMP_MAX: u64 = 1 << 61;
-/// More revisions than a restored cluster writes before an operator decides to restore it again.
-const STEP: i64 = 1_000_000_000;
 
 #[derive(Clone, Copy)]
 pub struct Raise {
@@ -37,11 +35,10 @@ impl Raise {
         Raise { by: self.by + micros as i64, ..self }
     }
 
-    /// The amount that a second restore needs once clients have used this one, which has led to `revision`. It covers
-    /// that whole revision, because the second restore may begin with a much older backup. `None` if the clock takes
-    /// care of it.
+    /// The amount that a second restore needs after this one has led to `revision`. That restore may be of a kind that
+    /// doesn't use the clock.
     pub fn next(self, revision: i64) -> Option<i64> {
-        (self.by > 0 && !self.is_by_clock).then_some(revision.saturating_add(STEP))
+        (self.by > 0).then(|| datadir::restore::next_bump(revision))
     }
 
     pub fn advice(self, revision: i64) -> String {

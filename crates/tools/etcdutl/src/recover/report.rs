@@ -178,7 +178,7 @@ impl Plan<'_> {
         }
         if self.target.member_count() > 1 {
             let bump = match self.bump_revision {
-                0 => String::new(),
+                0 => " --bump-revision 0".to_owned(),
                 by => format!(" --bump-revision {by} --mark-compacted"),
             };
             text += &match kept {

@@ -1,0 +1,59 @@
+//! Clusters that are restored from a snapshot file.
+
+use super::Cluster;
+use crate::common::etcdctl;
+use crate::programs;
+
+const RAISED: i64 = 1_000_000_002;
+
+/// Replaces the directory of a stopped member. Returns the log of the tool.
+fn restore(cluster: &Cluster, index: usize, tool: &str, flags: &[&str]) -> String {
+    std::fs::remove_dir_all(cluster.data(index)).expect("wiped");
+    let mut command = testkit::process::command(programs().join(tool));
+    command.current_dir(cluster.scratch.path()).args([
+        "snapshot",
+        "restore",
+        "saved.db",
+        "--name",
+        &format!("m{index}"),
+    ]);
+    command.args(["--initial-cluster", &cluster.names(3), "--initial-advertise-peer-urls", &cluster.peer_url(index)]);
+    let output = command.args(flags).output().expect("it runs");
+    let log = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{log}");
+    log
+}
+
+#[tokio::test]
+async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
+    let mut cluster = Cluster::form("restore", &[]).await;
+    cluster.put(0, "k", "saved").await.expect("put");
+    let file = cluster.scratch.path().join("saved.db");
+    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    cluster.put(0, "k", "lost").await.expect("put");
+    let old_id = cluster.status(0).await.header.expect("a header").cluster_id;
+    (0..3).for_each(|index| cluster.take(index).kill());
+
+    for (index, tool) in [(0, "etcdutl"), (1, "etcdctl")] {
+        let log = restore(&cluster, index, tool, &[]);
+        let second = format!("restore again, add --bump-revision {} --mark-compacted", RAISED + 1_000_000_000);
+        assert!(log.contains("--bump-revision 0 keeps") && log.contains(&second), "{log}");
+    }
+    let log = restore(&cluster, 2, "etcdutl", &["--bump-revision", "0"]);
+    assert!(log.contains(&format!("\"cluster-id\": \"{old_id:x}\"")), "{log}");
+    (0..3).for_each(|index| cluster.start(index, "new", &cluster.names(3)));
+    for index in 0..3 {
+        cluster.server(index).writes("`snapshot restore` has raised that of one by default").await;
+    }
+    cluster.serves(0).await;
+    assert_eq!(cluster.get(0, "k").await.expect("a value"), "saved");
+    assert_eq!(cluster.status(0).await.header.expect("a header").revision, RAISED);
+    let ended = etcdctl(cluster.ports[0], &["watch", "k", "--rev=4"]).expect_err("the watch ends");
+    assert!(ended.contains("required revision has been compacted"), "{ended}");
+
+    cluster.take(2).kill();
+    restore(&cluster, 2, "etcdutl", &[]);
+    cluster.restart(2).await;
+    cluster.put(2, "k", "new").await.expect("put");
+    cluster.agrees_at(RAISED + 1).await;
+}
