@@ -143,6 +143,28 @@ async fn a_restore_of_a_crashed_member_loses_no_write_of_its_log() {
 }
 
 #[tokio::test]
+async fn the_checks_refuse_a_snapshot_file_that_the_restore_refuses() {
+    let root = tempfile::tempdir().expect("a directory");
+    let root = root.path();
+    member(root).await.stop();
+    assert!(succeeds(root, "verify --data-dir backup/db").contains("hash      good"));
+    let whole = std::fs::read(root.join("backup/db")).expect("readable");
+    std::fs::write(root.join("cut.db"), &whole[..whole.len() - 1]).expect("written");
+    std::fs::write(root.join("changed.db"), &whole).expect("written");
+    overwrite_value(&root.join("changed.db"), "pay-9000-to-alice");
+    for file in ["cut.db", "changed.db"] {
+        assert!(!etcdutl(root, &format!("snapshot restore {file}")).0);
+        for command in ["snapshot status", "verify --data-dir"] {
+            let (is_success, output) = etcdutl(root, &format!("{command} {file}"));
+            assert!(!is_success && output.contains(&format!("the snapshot file {file} is damaged")), "{output}");
+        }
+    }
+    // What is left behind the pages of a member's database means nothing.
+    std::fs::copy(root.join("changed.db"), root.join(DB)).expect("copied");
+    succeeds(root, &format!("snapshot status {DB}"));
+}
+
+#[tokio::test]
 async fn checksums_and_verdict_are_found_by_any_path() {
     let root = tempfile::tempdir().expect("a directory");
     let root = root.path();

@@ -59,6 +59,7 @@ static ROOT: Command = Command {
                     name: "status",
                     args_usage: "<filename>",
                     short: "Shows the hash, revision and size of a snapshot file",
+                    long: "Shows the hash, revision and size of a snapshot file. Fails if the file is damaged.",
                     example: "  @NAME@ snapshot status backup.db -w table",
                     run: Some(offline::snapshot_status),
                     ..Command::DEFAULT

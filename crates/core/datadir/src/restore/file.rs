@@ -10,6 +10,7 @@ use wal::MemberDir;
 
 use super::companions::checksums_to_update;
 use super::open::{check_pages, open_db, read_db, read_store};
+use super::snapshot_file::check_hash;
 use super::{ToolError, io_error, live};
 
 /// The key of a record is a revision; a tombstone has one more byte.
@@ -46,11 +47,12 @@ impl DbSize {
     }
 }
 
-/// Checks the structure of the file and reads all of it. Does not change it, and accepts a checksum at its end.
+/// Checks the structure of the file, and the checksum at its end if it has one. Reads all of it, and does not change it.
 pub fn status(disk: Arc<dyn Disk>, path: &Path) -> Result<FileStatus, ToolError> {
     let db = read_db(&disk, path)?;
     let tx = db.read();
     check_pages(&tx)?;
+    check_hash(&disk, path)?;
     let mut status = FileStatus {
         hash: 0,
         revision: 0,

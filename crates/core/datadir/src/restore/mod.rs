@@ -52,6 +52,8 @@ pub enum ToolError {
     NoChecksum,
     #[error("expected sha256 {expected:?}, got {got:?}")]
     WrongChecksum { expected: Vec<u8>, got: Vec<u8> },
+    #[error("the snapshot file {} is damaged: {why}", path.display())]
+    DamagedSnapshot { path: PathBuf, why: &'static str },
     #[error("invalid database: {}: {reason}", path.display())]
     InvalidDatabase { path: PathBuf, reason: String },
     #[error("snapshot file integrity check failed. {problems} errors found.\n{first}")]

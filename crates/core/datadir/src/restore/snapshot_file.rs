@@ -7,6 +7,8 @@ use std::sync::Arc;
 use disk::{Disk, File, Open};
 use sha2::{Digest, Sha256};
 
+use super::companions::checksums_of;
+use super::lag::member_with_log;
 use super::open::{edit_store, open_db};
 use super::{Bump, ToolError, io_error};
 
@@ -39,6 +41,22 @@ pub fn remove_hash(disk: &dyn Disk, path: &Path) -> Result<(), ToolError> {
     snapshot.read(|_, _| Ok(()))?.require_right()?;
     let file = &snapshot.file;
     file.set_len(snapshot.database_bytes()).and_then(|()| file.sync_all()).map_err(io_error("cannot write", path))
+}
+
+/// Fails if anything but the right hash follows the pages. Returns whether there is a hash.
+pub(super) fn check_hash(disk: &Arc<dyn Disk>, path: &Path) -> Result<bool, ToolError> {
+    let snapshot = SnapshotFile::open(disk.as_ref(), path, Open::Read)?;
+    // A member that was started on a snapshot file changes its pages, and leaves the hash behind them.
+    let is_of_member = || member_with_log(disk.as_ref(), path).is_some() || checksums_of(disk, path).is_some();
+    if snapshot.file_bytes.is_multiple_of(SECTOR_BYTES) || is_of_member() {
+        return Ok(false);
+    }
+    let why = match snapshot.read(|_, _| Ok(()))? {
+        StoredHash::Right => return Ok(true),
+        StoredHash::Missing => "it doesn't end with a whole checksum, so bytes were lost or added",
+        StoredHash::Wrong { .. } => "its content doesn't match the sha256 checksum at its end",
+    };
+    Err(ToolError::DamagedSnapshot { path: path.to_owned(), why })
 }
 
 /// What follows the pages of a file.

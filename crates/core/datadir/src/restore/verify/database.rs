@@ -11,7 +11,7 @@ use state::Version;
 use state::members::Member;
 
 use super::history::RecordHistory;
-use super::{Findings, Progress, Severity, ToolError};
+use super::{Findings, HASH, Progress, Severity, ToolError};
 use crate::boot::foreign::CertainMembers;
 
 const PAGES: &str = "pages";
@@ -73,7 +73,8 @@ pub(super) fn check(
     findings.add(Severity::Good, PAGES, text);
     match db.note() {
         Some(_) => report_checksums(tx.damage(), findings),
-        None if source.is_copy => {}
+        // The hash of a snapshot file does the same job.
+        None if source.is_copy || findings.list.iter().any(|finding| finding.subject == HASH) => {}
         None => {
             let text = "there are none for this state of the database, so a changed key or value can't be found";
             findings.add(Severity::Note, CHECKSUMS, text);

@@ -12,8 +12,11 @@ use wal::{MemberDir, layout};
 
 use self::database::Source;
 use super::companions::{checksums_of, difference_of};
+use super::snapshot_file::check_hash;
 use super::{ToolError, io_error, lag_of, live, must_exist};
 use crate::boot::skipped;
+
+const HASH: &str = "hash";
 
 /// The directories to check.
 pub struct VerifyOptions {
@@ -38,7 +41,7 @@ pub enum Severity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub severity: Severity,
-    /// `log`, `snapshots`, `pages`, `checksums`, `keys`, `meta` or `verdict`.
+    /// `log`, `snapshots`, `pages`, `hash`, `checksums`, `keys`, `meta` or `verdict`.
     pub subject: &'static str,
     pub text: String,
 }
@@ -135,6 +138,14 @@ fn check(
             findings.add(Severity::Note, "log", "not checked, because the path names only a database");
             if let Some(text) = lag_of(&options.disk, db) {
                 findings.add(Severity::Note, "log", text);
+            }
+            match check_hash(&options.disk, db) {
+                Ok(true) => findings.add(Severity::Good, HASH, "the sha256 checksum at the end of the file is right"),
+                Ok(false) => {}
+                Err(damage @ ToolError::DamagedSnapshot { .. }) => {
+                    findings.add(Severity::Problem, HASH, damage.to_string());
+                }
+                Err(error) => return Err(error),
             }
             None
         }
