@@ -14,7 +14,7 @@ use node::replacement::consistent_index;
 use proto::raftpb::{Entry, EntryType, HardState};
 use proto::walpb;
 use state::Command;
-use state::v2::CLUSTER_PREFIX;
+use state::v2::{CLUSTER_PREFIX, KEYS_PREFIX};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal, WalError};
 
 use super::file::revision_of;
@@ -148,20 +148,38 @@ fn copy_database(options: &BackupOptions, from: &bolt::Db, log: &MemberLog, to: 
     Ok(())
 }
 
+/// Fails if the copy would lack all keys of the member.
 fn database_without_keys(
     options: &BackupOptions,
     from: &MemberDir,
     log: &MemberLog,
     to: &MemberDir,
 ) -> Result<(), ToolError> {
-    // The v2 keys can be saved even if the database is damaged.
-    let revision = revision_of(&options.disk, &from.db()).unwrap_or(1);
+    let revision = revision_of(&options.disk, &from.db());
+    let is_v3_write = |entry: &Entry| {
+        state::command::decode(entry).is_ok_and(|decoded| matches!(decoded.command, Command::Put(_) | Command::Txn(_)))
+    };
+    let may_have_v3_keys = !matches!(revision, Ok(1)) || log.contents.entries.iter().any(is_v3_write);
+    if may_have_v3_keys && !has_v2_keys(options, log, &to.db_tmp(0))? {
+        return Err(revision.err().unwrap_or(ToolError::OnlyV3Keys));
+    }
     empty_database(options, &to.db(), log.contents.hard_state.commit)?;
     if options.bump_revision > 0 {
-        let bump = Bump::To(revision.saturating_add(options.bump_revision));
+        // The v2 keys can be saved even if the database is damaged.
+        let bump = Bump::To(revision.unwrap_or(1).saturating_add(options.bump_revision));
         edit_store(&options.disk, &to.db(), |store| bump.apply(store))?;
     }
     Ok(())
+}
+
+/// Replays the log as the first start of the copy would, on a temporary database.
+fn has_v2_keys(options: &BackupOptions, log: &MemberLog, temporary: &Path) -> Result<bool, ToolError> {
+    empty_database(options, temporary, log.contents.hard_state.commit)?;
+    let mut replay = log.open(&options.disk, temporary)?;
+    replay.apply()?;
+    let has_keys = !replay.state.v2_view().is_empty_below(KEYS_PREFIX);
+    options.disk.remove_file(temporary).map_err(io_error("cannot remove", temporary))?;
+    Ok(has_keys)
 }
 
 /// A database that contains no keys but has all entries marked as applied. In the format of 3.4, which later releases

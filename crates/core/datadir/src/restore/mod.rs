@@ -63,6 +63,11 @@ pub enum ToolError {
     /// `member_dir` has the directories `snap` and `wal`.
     #[error("the log in {} has writes that the database lacks, and {why}", member_dir.join(wal::layout::WAL.text).display())]
     LogIsAhead { member_dir: PathBuf, why: String },
+    #[error(
+        "the member has only keys of the v3 API, so the copy would be empty; use `etcdctl snapshot save`, or stop the \
+         member and add --with-v3"
+    )]
+    OnlyV3Keys,
     #[error("another process holds {}", path.display())]
     Locked { path: PathBuf },
     #[error("{} changes faster than it can be copied; use `etcdctl snapshot save`", path.display())]

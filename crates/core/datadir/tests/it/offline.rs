@@ -159,6 +159,21 @@ fn a_backup_applies_the_log_before_it_raises_the_revision() {
 }
 
 #[test]
+fn a_backup_that_would_lack_all_keys_is_refused() {
+    let deleted = five_entries().v2("PUT", "/1/k").v2("QGET", "/1/k").v2("DELETE", "/1/k");
+    // The keys are only in the log, or only in the database.
+    for (history, snapshot_index, applied) in [(five_entries(), 0, 1), (five_entries(), 5, 5), (deleted, 0, 8)] {
+        let disk = empty_dir();
+        history.write_log(&disk, snapshot_index, history.entries.len() as u64);
+        let _running = history.up_to(applied).write_database(&disk);
+        assert!(matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys)), "{snapshot_index} {applied}");
+        assert!(!disk.exists(Path::new("/copy")).unwrap());
+    }
+    back_up(&History::founded_by(&[1]).directory(1, 1), false).expect("nothing is lost");
+    back_up(&five_entries().v2("PUT", "/1/k").directory(6, 6), false).expect("there is a v2 key");
+}
+
+#[test]
 fn a_backup_empties_the_entries_about_the_old_members() {
     let history = History::founded_by(&[1, 2, 3])
         .v2("PUT", "/0/members/1/attributes")

@@ -20,7 +20,7 @@ cli::flags! {
     WAL_DIR: String = "wal-dir", "", "WAL directory of the member, if it is a separate one";
     BACKUP_DIR: String = "backup-dir", "", "data directory to create", required();
     BACKUP_WAL_DIR: String = "backup-wal-dir", "", "separate WAL directory to create";
-    WITH_V3: bool = "with-v3", "false", "also copy the v3 keys; waits until the member has stopped";
+    WITH_V3: bool = "with-v3", "false", "also copy the v3 keys; required if there are no others; waits until the member has stopped";
     BUMP_REVISION: u64 = "bump-revision", "1000000000",
         "number to add to the v3 revision, which is then marked as compacted; 0 keeps the revision and the history";
 }
