@@ -77,7 +77,7 @@ class Cluster(harness.Cluster):
     def commit(self, member: int) -> None:
         """Returns once the database of the member has all that was written."""
         self.get(member, "none")
-        self.ctl("snapshot", "save", str(self.folder / "commit.db"), at=[member])
+        self.ctl("snapshot", "save", "--consistency=s", str(self.folder / "commit.db"), at=[member])
 
     def db(self, member: int) -> Path:
         return self.servers[member].dir / "member/snap/db"

@@ -262,7 +262,7 @@ def a_member_without_its_directory_stops_voting_and_still_saves_its_data(c: Clus
     try:
         raise Failed(f"one member has acknowledged a write: {c.call(2, 'kv/put', key=encoded('lost'))}")
     except (urllib.error.HTTPError, TimeoutError):
-        c.ctl("snapshot", "save", str(c.folder / "last.db"), at=[1])
+        c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "last.db"), at=[1])
     check(b"without-m0" in (c.folder / "last.db").read_bytes(), "the snapshot lacks a write")
 
 
@@ -274,7 +274,7 @@ def a_member_without_its_directory_survives_a_snapshot_that_falls_due(c: Cluster
     with suppress(urllib.error.HTTPError):
         while c.call(0, "kv/put", key=encoded(f"after-{acknowledged + 1}-")):
             acknowledged += 1
-    c.ctl("snapshot", "save", str(c.folder / "last.db"), at=[0])
+    c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "last.db"), at=[0])
     last = f"after-{acknowledged}-" if acknowledged else ACCOUNT
     check(last.encode() in (c.folder / "last.db").read_bytes(), f"the snapshot lacks {last}")
 
@@ -294,8 +294,8 @@ def deleted_databases_are_saved_before_their_members_stop(c: Cluster) -> None:
     retry("a pause", lambda: c.ctl("autopilot", "pause"))
     for member in range(3):
         c.db(member).unlink()
-    c.await_finding("database-damaged", "first try `etcdctl snapshot save`")
-    c.ctl("snapshot", "save", str(c.folder / "last.db"), at=[0])
+    c.await_finding("database-damaged", "first try `etcdctl snapshot save --consistency=s`")
+    c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "last.db"), at=[0])
     check(ACCOUNT.encode() in (c.folder / "last.db").read_bytes(), "the snapshot lacks a write")
 
 
@@ -382,7 +382,7 @@ def overwrites_no_sound_database(c: Cluster, is_restarted: bool) -> None:
     for number in range(60):
         c.put(0, "late", str(number))
     retry("m1 has the last write", lambda: c.get(1, "late", is_local=True) == "59")
-    c.ctl("snapshot", "save", str(c.folder / "commit.db"), at=[1])
+    c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "commit.db"), at=[1])
     c.servers[0].stop()
     if is_restarted:
         restart_with(c, 1, lambda: None)

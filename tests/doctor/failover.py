@@ -36,6 +36,7 @@ def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
         with repeating(lambda: put(c), 1):
             check(any("no leader" in line for line in lines), "the watch ends without its reason")
     c.call("kv/range", 3, key=encoded("k"), serializable=True)
-    c.ctl("snapshot", "save", f"{c.folder}/left-behind.db", at=[3])
+    saved = c.attempt(*c.command("snapshot", "save", f"{c.folder}/left-behind.db", at=[3]))
+    check(saved.returncode == 1 and "may be old" in saved.stderr, saved.stderr)
     output(c.attempt("etcdutl", "snapshot", "restore", f"{c.folder}/left-behind.db", f"--data-dir={c.folder}/restored"))
     millis.unlink()

@@ -9,6 +9,7 @@ mod lines;
 mod membership;
 mod proxy;
 mod restore;
+mod saving;
 mod serving;
 mod usage;
 

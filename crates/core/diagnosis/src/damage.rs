@@ -122,7 +122,7 @@ fn lost(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         ""
     };
     finding.remedy(format!(
-        "If it was only moved, put it back. Don't stop it: it may have the last copy. Run `etcdctl snapshot save` with {name} as the only endpoint.{login} \
+        "If it was only moved, put it back. Don't stop it: it may have the last copy. Run `etcdctl snapshot save --consistency=s` with {name} as the only endpoint.{login} \
          Then see docs/recovery.md."
     ))
 }
@@ -162,7 +162,7 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         "Stop it, and run `etcdutl defrag` on its data directory, which writes the corrected data to a new file."
     } else {
         "Start any member that is down, and delete nothing. If no member is sound and can catch up, first try `etcdctl \
-         snapshot save` at each: a deleted file is lost when its member stops. If that fails, run `etcdctl compact \
+         snapshot save --consistency=s` at each: a deleted file is lost when its member stops. If that fails, run `etcdctl compact \
          --physical` at the current revision, which drops a damaged old value; a current one must be written or deleted first. \
          If a snapshot then works, restart the member. \
          Otherwise stop all, and run `etcdutl recover` with their directories and the archive. It lists what is lost, and \

@@ -58,6 +58,14 @@ pub async fn issue_ticket(console: &Console, caller: &Caller) -> Result<Value, S
     if let Err(refusal) = caller.credentials().require(&console.handle, Method::Snapshot.privilege()).await {
         return console.logged(caller, (Method::Snapshot, &()), Err(status(refusal))).await;
     }
+    // A download has no way to say that the file may be old.
+    console.handle.read_index().await.map_err(|error| {
+        Status::unavailable(format!(
+            "this member can't confirm that it is up to date ({}), so its snapshot may be old. Use another member, or \
+             `etcdctl snapshot save --consistency=s`",
+            error.text()
+        ))
+    })?;
     let mut secret = [0; 24];
     SystemRandom::new().fill(&mut secret).map_err(|_| Status::internal("the system gives no random numbers"))?;
     let query = format!("ticket={}", base64::engine::general_purpose::URL_SAFE.encode(secret));

@@ -230,8 +230,8 @@ impl Scrub<'_> {
         if was_lost {
             return logging::info("the data is back in its place; this member votes and takes writes again", &[]);
         }
-        let remedy = "If it was moved, put it back. Otherwise don't stop this member before `etcdctl snapshot save` has saved \
-                      its data, unless the others are sound.";
+        let remedy = "If it was moved, put it back. Otherwise don't stop this member before `etcdctl snapshot save \
+                      --consistency=s` has saved its data, unless the others are sound.";
         let fields = [("path", lost.into()), ("remedy", remedy.into())];
         logging::error("the data was deleted or moved; this member no longer votes or takes writes", &fields);
     }

@@ -104,11 +104,6 @@ impl Context {
         self.client.until(Some(self.deadline()))
     }
 
-    /// Like [`Context::timed_client`] if the command line contains `--command-timeout`, otherwise without a deadline.
-    pub fn client_with_explicit_timeout(&self, invocation: &Invocation) -> Client {
-        if invocation.flags.is_given(COMMAND_TIMEOUT) { self.timed_client() } else { self.client.clone() }
-    }
-
     /// The deadline of a command that starts now.
     pub fn deadline(&self) -> Instant {
         Instant::now() + self.flags.get(COMMAND_TIMEOUT)

@@ -33,8 +33,11 @@ impl Processes {
                     None => Ok(false),
                 }
             }
-            // The command renames its file at the end, so a failure leaves an earlier snapshot as it is.
-            Command::SaveSnapshot => self.etcdctl(via, &["snapshot", "save", &self.saved_snapshot().to_string_lossy()]),
+            // The command renames its file at the end, so a failure leaves an earlier snapshot as it is. With
+            // `--consistency=l`, it could fail after that.
+            Command::SaveSnapshot => {
+                self.etcdctl(via, &["snapshot", "save", "--consistency=s", &self.saved_snapshot().to_string_lossy()])
+            }
             Command::DeleteAll => self.etcdctl(via, &["del", "--prefix", ""]),
             Command::CopyKeys { tool, is_paused } => {
                 let _staging = self.start_staging(if *is_paused { "pause" } else { "resume" })?;

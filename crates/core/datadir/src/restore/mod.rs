@@ -17,7 +17,7 @@ mod verify;
 
 pub use backup::{BackupOptions, OmittedEntries, backup};
 pub use bump::{Bump, Bumped, USUAL_BUMP, next_bump};
-pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
+pub use file::{DbSize, FileStatus, defragment, hash_kv, revision_of, status};
 pub use lag::{data_dir_of, lag_of};
 pub use member_log::{foreign_log_evidence, replay_options};
 pub use migrate::{MigrateResult, Obstacle, convert_database, migrate};

@@ -61,6 +61,11 @@ pub fn snapshot_status(invocation: &Invocation) -> Result<(), Exit> {
     printer.print(&Output::SnapshotStatus(&figures))
 }
 
+/// The revision of a snapshot file, without reading all of it.
+pub fn revision_of(path: &Path) -> Result<i64, ToolError> {
+    restore::revision_of(&disk(), path)
+}
+
 /// For a command that reads only the database, although the log beside it may have more.
 fn warn_of_lag(db: &Path) {
     if let Some(text) = restore::lag_of(&disk(), db) {

@@ -8,4 +8,5 @@ pub mod endpoint;
 pub mod member;
 pub mod move_leader;
 pub mod snapshot;
+mod snapshot_freshness;
 mod snapshot_target;

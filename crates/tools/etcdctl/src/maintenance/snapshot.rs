@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use cli::exit::{Exit, INTERRUPTED};
 use cli::{Command, Invocation, print};
-use client::{Client, Code, methods, streams};
+use client::{Client, streams};
 use ctl_common::log;
 use ctl_common::offline;
 use futures_util::future::select_ok;
 use gotext::human_bytes;
-use proto::etcdserverpb::{RangeRequest, SnapshotRequest, SnapshotResponse};
+use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 
+use super::snapshot_freshness::{ELECTION_WAIT, Freshness, current_revision};
 use super::snapshot_target::SnapshotTarget;
 use crate::context::{self, Context};
 use crate::global_flags::COMMAND_TIMEOUT;
@@ -23,6 +24,11 @@ const CALLER: &str = "etcdctl/snapshot.rs";
 const CHECKSUM_BYTES: u64 = 32;
 const SECTOR_BYTES: u64 = 512;
 
+cli::flags! {
+    SAVE_FLAGS:
+    CONSISTENCY: String = "consistency", "l", "l fails if the snapshot may lack acknowledged writes; s takes what the member has";
+}
+
 pub const COMMAND: Command = Command {
     name: "snapshot",
     short: "Manages snapshots of a member's database",
@@ -31,7 +37,11 @@ pub const COMMAND: Command = Command {
             name: "save",
             args_usage: "<filename>",
             short: "Saves a snapshot of a member's database to a file",
+            long: "Saves a snapshot of a member's database to a file.\n\n\
+                   If the member has no leader, the command waits up to 15 s for an election. Then it saves what the member has,\n\
+                   and exits with 1 because that may be old.",
             example: "  @NAME@ --endpoints=10.0.0.1:2379 snapshot save backup.db",
+            flags: SAVE_FLAGS,
             run: Some(save),
             ..Command::DEFAULT
         },
@@ -69,26 +79,39 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("snapshot save expects one argument <filename>"));
     }
     let path = invocation.file(0);
+    let is_linearizable = match invocation.flags.get(CONSISTENCY) {
+        "l" => true,
+        "s" => false,
+        other => return Err(Exit::bad_feature(format!("unknown consistency flag \"{other}\""))),
+    };
     context::run(invocation, async |ctx| {
         let (endpoint, client) = match ctx.endpoints() {
-            [endpoint] => (endpoint, ctx.client_with_explicit_timeout(invocation)),
-            _ if ctx.has_context_file() => {
-                let (endpoint, client) = current_member(ctx).await?;
-                (endpoint, client.until(invocation.flags.is_given(COMMAND_TIMEOUT).then(|| ctx.deadline())))
-            }
+            [endpoint] => (endpoint, ctx.quiet_client(endpoint, true)?),
+            _ if ctx.has_context_file() => current_member(ctx).await?,
             several => {
                 let text =
                     format!("snapshot must be requested to one selected node, not multiple [{}]", several.join(" "));
                 return Err(Exit::new(INTERRUPTED, text));
             }
         };
+        let deadline = invocation.flags.is_given(COMMAND_TIMEOUT).then(|| ctx.deadline());
+        // The download needs the other half of the time.
+        let half_timeout = deadline.map(|deadline| deadline.duration_since(tokio::time::Instant::now()) / 2);
+        let wait = is_linearizable.then(|| half_timeout.map_or(ELECTION_WAIT, |half| half.min(ELECTION_WAIT)));
         let target = SnapshotTarget::of(&path);
-        let saved = fetch(&client, endpoint, &target, &path).await;
+        let saved = fetch(&client.until(deadline), endpoint, wait, &target, &path).await;
         if let Some(part) = target.part().filter(|_| saved.is_err()) {
             // Errors are ignored, because the next attempt overwrites a leftover.
             let _removed = fs::remove_file(part);
         }
-        let version = saved.map_err(|text| Exit::new(INTERRUPTED, text))?;
+        let (version, freshness) = saved.map_err(|text| Exit::new(INTERRUPTED, text))?;
+        if let Some(doubt) = freshness.doubt(target.part().map(|_| path.as_path())) {
+            return Err(Exit::error(format!(
+                "the snapshot was saved at {} and can be restored, but it may be old: {doubt}. Save one at another member, \
+                 or accept that with --consistency=s",
+                path.display()
+            )));
+        }
         if target == SnapshotTarget::Stdout {
             return Ok(());
         }
@@ -102,12 +125,8 @@ async fn current_member(ctx: &Context) -> Result<(&String, Client), Exit> {
     let reads = ctx.endpoints().iter().map(|endpoint| {
         Box::pin(async move {
             let client = ctx.quiet_client(endpoint, true)?;
-            let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
-            match client.until(Some(ctx.deadline())).call(&methods::RANGE, request).await {
-                // The snapshot itself reports a missing permission.
-                Err(error) if error.code() != Code::PermissionDenied => Err(error),
-                _ => Ok((endpoint, client)),
-            }
+            current_revision(&client.until(Some(ctx.deadline()))).await?;
+            Ok::<_, client::Error>((endpoint, client))
         })
     });
     select_ok(reads).await.map(|(first, _)| first).map_err(|error| {
@@ -123,8 +142,15 @@ fn stream_error(error: &client::Error) -> String {
     }
 }
 
-/// Downloads a snapshot to `path`. Returns the storage version of the server.
-async fn fetch(client: &Client, endpoint: &str, target: &SnapshotTarget, path: &Path) -> Result<String, String> {
+/// Downloads a snapshot to `path`. With `wait`, the member first gets that long to show that it is up to date. Returns the
+/// storage version of the server.
+async fn fetch(
+    client: &Client,
+    endpoint: &str,
+    wait: Option<Duration>,
+    target: &SnapshotTarget,
+    path: &Path,
+) -> Result<(String, Freshness), String> {
     let info = |logger: &str, message: &str, fields: &[(&str, log::Field)]| {
         // After `2>&1`, these lines would be part of the snapshot.
         if *target != SnapshotTarget::Stdout {
@@ -140,6 +166,12 @@ async fn fetch(client: &Client, endpoint: &str, target: &SnapshotTarget, path: &
     }
     let begun = Instant::now();
     client.login().await.map_err(|error| error.to_string())?;
+    // The wait for an election begins when the member can be reached.
+    client.within(async { Ok(client.connection().await) }).await.map_err(|error| error.to_string())?;
+    let freshness = match wait {
+        Some(wait) => Freshness::ask(client, wait).await,
+        None => Freshness::ANY,
+    };
     let opened = client.open_answers::<_, SnapshotResponse>(streams::SNAPSHOT, SnapshotRequest {}).await;
     let mut parts = opened.map_err(|error| stream_error(&error))?;
     info("client", "opened snapshot stream; downloading", &[]);
@@ -173,7 +205,7 @@ async fn fetch(client: &Client, endpoint: &str, target: &SnapshotTarget, path: &
         })?;
     }
     info("", "saved", &[("path", path.display().to_string().into())]);
-    Ok(version)
+    Ok((version, freshness))
 }
 
 /// Go's message for an I/O error.
