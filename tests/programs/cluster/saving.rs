@@ -74,3 +74,23 @@ async fn a_file_that_a_proxy_takes_from_a_member_that_is_behind_fails() {
     .await;
     assert!(failure.contains(&format!("{OLD}: it has revision 1, but the cluster had 2")), "{failure}");
 }
+
+#[tokio::test]
+async fn the_command_says_that_it_leaves_out_v2_keys_and_fails_if_there_are_no_others() {
+    let dir = TempDir::new("saving-v2");
+    let server = Server::start(&dir.path().join("m"), &["--enable-v2"]).await;
+    let file = dir.path().join("saved.db");
+    let warnings = || {
+        let mut command = testkit::process::command(crate::programs().join("etcdctl"));
+        let output =
+            command.args(["--endpoints", &server.url(), "snapshot", "save"]).arg(&file).output().expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).matches("lacks the cluster's keys of the v2 API").count()
+    };
+    assert_eq!(warnings(), 0);
+    assert_eq!(crate::common::http(server.port, "PUT", "/v2/keys/old?value=v").0, 201);
+    let failure = save(server.port, &file, &[]).expect_err("an empty snapshot");
+    assert!(failure.contains("only keys of the v2 API; copy them with `etcdutl backup`"), "{failure}");
+    etcdctl(server.port, &["put", "new", "v"]).expect("a put");
+    assert_eq!(warnings(), 1);
+}

@@ -10,3 +10,4 @@ pub mod move_leader;
 pub mod snapshot;
 mod snapshot_freshness;
 mod snapshot_target;
+mod snapshot_v2;

@@ -105,6 +105,7 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
             let _removed = fs::remove_file(part);
         }
         let (version, freshness) = saved.map_err(|text| Exit::new(INTERRUPTED, text))?;
+        let revision = freshness.revision();
         if let Some(doubt) = freshness.doubt(target.part().map(|_| path.as_path())) {
             return Err(Exit::error(format!(
                 "the snapshot was saved at {} and can be restored, but it may be old: {doubt}. Save one at another member, \
@@ -112,6 +113,7 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
                 path.display()
             )));
         }
+        super::snapshot_v2::check(ctx, endpoint, revision, !target.gets_stderr()).await?;
         if target == SnapshotTarget::Stdout {
             return Ok(());
         }

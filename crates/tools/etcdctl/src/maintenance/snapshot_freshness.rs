@@ -44,6 +44,14 @@ impl Freshness {
         Freshness::Unconfirmed(format!("the member has no leader, or could not confirm that it is up to date{reason}"))
     }
 
+    /// The revision of the cluster, if it is known.
+    pub fn revision(&self) -> Option<i64> {
+        match self {
+            Freshness::Confirmed { revision: 0 } | Freshness::Unconfirmed(_) => None,
+            Freshness::Confirmed { revision } => Some(*revision),
+        }
+    }
+
     /// Why the snapshot may be old, if it may. A proxy can take it from another member than the one that answered, so
     /// the revision of `file` counts too.
     pub fn doubt(self, file: Option<&Path>) -> Option<String> {

@@ -37,6 +37,12 @@ impl SnapshotTarget {
         if let SnapshotTarget::File { part } = self { Some(part) } else { None }
     }
 
+    /// Whether a message would become part of the snapshot, as after `2>&1`.
+    pub fn gets_stderr(&self) -> bool {
+        let stderr = || io::stderr().as_fd().try_clone_to_owned().map(File::from)?.metadata();
+        *self == SnapshotTarget::Stdout && stderr().is_ok_and(|found| is_stdout(&found))
+    }
+
     /// For a named pipe, this waits for a reader.
     pub fn open(&self, path: &Path) -> io::Result<File> {
         let file = match self {
