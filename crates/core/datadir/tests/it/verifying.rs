@@ -126,6 +126,17 @@ fn the_log_must_reach_its_mark_and_its_terms_must_not_fall() {
 }
 
 #[test]
+fn a_copy_of_the_log_that_ends_before_the_mark_is_reported() {
+    for (mark, expected) in [(5, &[][..]), (7, &["Note log: it is a copy that ends at entry 5, and lacks"])] {
+        let disk = with_snapshot(5);
+        CommitMark::open(shared(&disk), dir(), OWN, mark, mark);
+        write(&disk, "/data/copy", &read(&disk, SEGMENT));
+        disk.rename(Path::new("/data/copy"), Path::new(SEGMENT)).unwrap();
+        expect(&findings(&disk), expected);
+    }
+}
+
+#[test]
 fn damage_in_the_log_is_a_problem_even_if_the_database_makes_up_for_it() {
     for (applied, is_made_up_for) in [(2, false), (3, true), (5, true)] {
         let disk = five_entries().directory(5, applied);

@@ -72,6 +72,8 @@ pub(super) fn check(
     // A running member may append meanwhile, so the mark is read first. It may also purge, or be in the middle of a write.
     let identity = wal::identity(disk.as_ref(), dir.wal());
     let marked = identity.and_then(|identity| CommitMark::read(disk.as_ref(), dir, identity)).unwrap_or(0);
+    let marked_in_original =
+        identity.and_then(|identity| CommitMark::read_for_any_files(disk.as_ref(), dir, identity)).unwrap_or(0);
     let read = || skipped::read_log(disk, dir, applied_index);
     let (start, contents) = match read().or_else(|_| read()).or_else(|_| read()) {
         Ok(read) => read,
@@ -97,6 +99,12 @@ pub(super) fn check(
     let last_index = base + contents.entries.len() as u64;
     if marked > last_index {
         findings.add(Severity::Problem, LOG, format!("it ends at entry {last_index}, but entry {marked} was synced"));
+    } else if marked_in_original > last_index {
+        // A copy of a running member is whole as of an earlier moment, so it is no problem.
+        let text = format!(
+            "it is a copy that ends at entry {last_index}, and lacks the member's writes up to entry {marked_in_original}"
+        );
+        findings.add(Severity::Note, LOG, text);
     }
     describe(&contents, base, findings);
     let lost_index = contents.skipped.as_ref().map_or(0, |skipped| skipped.lost_index);
