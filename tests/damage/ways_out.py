@@ -98,7 +98,7 @@ def recover_needs_neither_the_meta_pages_nor_the_list_of_buckets(c: Cluster) -> 
     check("Lost" not in report, report)
     for meta in 0, PAGE_BYTES:
         overwrite(db, int.from_bytes(content[meta + 32 : meta + 40], "little") * PAGE_BYTES, bytes(PAGE_BYTES))
-    c.recover(old, "--skip-unreadable", says="Lost: whether authentication was on")
+    c.recover(old, "--skip-unreadable", says='Lost: a part of the bucket "auth"')
     check((c.get(5), c.get(5, "key/29")) == ("only-in-the-log", SIBLING), "an intact value is lost")
 
 
@@ -246,6 +246,24 @@ def a_salvaged_cluster_still_has_root(c: Cluster) -> None:
     check("Authentication Status: true" in server.ctl(c.ours, "auth", "status"), "authentication is off")
     refusal = c.attempt(*c.command("--user=root:", "get", "account", at=[5]))
     check(refusal.returncode and b"\n\x04root\x1a\x04root" in c.db(5).read_bytes(), "root is open, or missing")
+
+
+@scenario
+def a_salvage_does_not_open_a_protected_cluster(c: Cluster) -> None:
+    c.start(size=1)
+    for words in ("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable"):
+        c.ctl(*words)
+    c.ctl("--user=root:secret", "snapshot", "save", str(c.folder / "users.db"))
+    # Only the database of a restored member knows that authentication is on.
+    c.wipe(0)
+    c.restore(0, "users.db")
+    c.launch(0).ready()
+    c.ctl("--user=root:secret", "put", "logged", "private")
+    c.servers[0].stop()
+    c.db(0).unlink()
+    c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost: whether authentication was on. It is on")
+    refusal = c.attempt(*c.command("get", "logged", at=[5]))
+    check("user name is empty" in refusal.stderr and b"private" in c.db(5).read_bytes(), f"the key is open, or missing: {refusal}")
 
 
 @scenario

@@ -24,6 +24,8 @@ pub struct Losses {
     pub uncertain_keys: BTreeSet<Bytes>,
     /// Buckets of the database that lack pairs, such as leases or users.
     pub buckets: Vec<String>,
+    /// Whether authentication was switched on, because nothing shows that it was off.
+    pub is_auth_assumed: bool,
     /// Whether the user root had to be recreated.
     pub has_lost_root: bool,
 }
@@ -64,8 +66,8 @@ impl Losses {
         lines
             .extend(self.uncertain_keys.iter().map(|key| format!("Write with an uncertain outcome: {}.", quoted(key))));
         lines.extend(self.buckets.iter().map(|bucket| format!("Lost: a part of the bucket {bucket:?}.")));
-        if self.buckets.iter().any(|name| name == mvcc::Bucket::Auth.name()) {
-            lines.push("Lost: whether authentication was on. It is off in the new cluster.".to_owned());
+        if self.is_auth_assumed {
+            lines.push("Lost: whether authentication was on. It is on in the new cluster.".to_owned());
         }
         lines.extend(
             self.has_lost_root
@@ -88,6 +90,7 @@ impl Losses {
             "entries": Value::from_iter(self.entries.iter().map(|lost| json!([lost.start(), lost.end()]))),
             "uncertain_keys": Value::from_iter(self.uncertain_keys.iter().map(key)),
             "buckets": self.buckets,
+            "authentication": self.is_auth_assumed,
             "root_password": self.has_lost_root,
         })
     }

@@ -109,6 +109,12 @@ fn finish(
     let marked = CommitMark::read(&disk::RealDisk, &files.dir, identity).filter(|_| !files.is_set_aside);
     let commit = remains.commit.max(marked.unwrap_or(0));
     losses.entries.extend((commit > last.index).then_some(last.index + 1..=commit));
+    let is_auth_unknown =
+        salvaged.lacks(Bucket::Auth) && state.image().get(Bucket::Auth, Bucket::AUTH_ENABLED)?.is_none();
+    if is_auth_unknown && !shows_open_cluster(remains.entries.values()) {
+        enable_auth(&mut state);
+        losses.is_auth_assumed = true;
+    }
     settle_lost_keys(&mut state, salvaged, revision, &mut losses)?;
 
     // All of the log is applied, so an empty one follows.
@@ -180,16 +186,35 @@ fn settle_lost_keys(state: &mut State, salvaged: Salvaged, revision: i64, losses
     losses.revisions = salvaged.lost_revisions;
     losses.suspected_keys = salvaged.suspected_keys.into_iter().collect();
     losses.buckets = salvaged.incomplete_buckets;
-    losses.has_lost_root = !losses.buckets.is_empty() && recreate_root(state);
+    losses.has_lost_root = !losses.buckets.is_empty() && recreate_root(state, losses.is_auth_assumed);
     if losses.is_empty() { Ok(()) } else { Ok(hide_gaps(state.store_mut(), &losses.keys)?) }
+}
+
+/// Whether the log has writes, and none of them is from a user. The name in a certificate alone shows no user: etcd
+/// records it even in a cluster that has never had one, whose auth revision is 1.
+fn shows_open_cluster<'a>(entries: impl Iterator<Item = &'a Entry>) -> bool {
+    let decoded = entries.filter_map(|entry| state::command::decode(entry).ok());
+    let writes = decoded.filter(|it| matches!(it.command, Command::Put(_) | Command::DeleteRange(_) | Command::Txn(_)));
+    let mut callers = writes.map(|write| write.caller).peekable();
+    callers.peek().is_some() && callers.flatten().all(|caller| caller.username.is_empty() || caller.auth_revision <= 1)
+}
+
+/// Accepting lost data is no consent to an open cluster.
+fn enable_auth(state: &mut State) {
+    state.publish();
+    // With revision 0, no token would be valid.
+    let revision = state.reader().view().auth().revision().max(1);
+    let mut edit = state.store_mut().offline();
+    edit.put_raw(Bucket::Auth, Bucket::AUTH_ENABLED, &[1]);
+    edit.put_raw(Bucket::Auth, Bucket::AUTH_REVISION, &revision.to_be_bytes());
 }
 
 /// Recreates the user root if it is missing, and returns whether it was. Without root, nobody could ever manage a
 /// cluster that requires a login. The new root has no valid password, so it grants no access.
-fn recreate_root(state: &mut State) -> bool {
+fn recreate_root(state: &mut State, is_auth_assumed: bool) -> bool {
     state.publish();
     let view = state.reader().view();
-    if !view.auth().is_enabled() || view.auth().user(ROOT).is_some() {
+    if !(is_auth_assumed || view.auth().is_enabled()) || view.auth().user(ROOT).is_some() {
         return false;
     }
     let root = authpb::User { name: ROOT.into(), roles: vec![ROOT.to_owned()], ..authpb::User::default() };
