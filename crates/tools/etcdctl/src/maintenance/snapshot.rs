@@ -206,6 +206,12 @@ async fn fetch(
             format!("could not rename {} to {} ({})", part.display(), path.display(), io_text("rename", part, &error))
         })?;
     }
+    // The revision of a stream can't be read back. A member whose disk hangs sends its last commit, but only once it has
+    // fallen so far behind that it fails this second check.
+    let freshness = match (freshness, wait, target.part()) {
+        (Freshness::Confirmed { .. }, Some(wait), None) => Freshness::ask(client, wait).await,
+        (first, ..) => first,
+    };
     info("", "saved", &[("path", path.display().to_string().into())]);
     Ok((version, freshness))
 }
