@@ -209,7 +209,7 @@ fn a_backup_empties_the_entries_about_the_old_members() {
 #[test]
 fn a_backup_keeps_the_snapshot_and_what_others_have_put_into_its_target() {
     let disk = empty_dir();
-    five_entries().write_log(&disk, 4, 5);
+    five_entries().v2("PUT", "/1/k").write_log(&disk, 4, 6);
     disk.create_dir_all(Path::new("/copy/member/wal"), 0o700).unwrap();
     write(&disk, "/copy/member/notes", b"kept");
     back_up(&disk, false).unwrap();
