@@ -355,8 +355,8 @@ def a_restore_with_the_old_ids_removes_no_living_voter(c: Cluster) -> None:
     for member in everybody:
         c.wipe(member)
         flags = [f"--name=m{member}", f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), "--bump-revision=0", f"--data-dir={c.folder}/m{member}", *flags]
-        subprocess.run(restore, check=True, capture_output=True)
+        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), f"--data-dir={c.folder}/m{member}", *flags]
+        subprocess.run([*restore, "--bump-revision=0"], check=True, capture_output=True)
     for member in everybody:
         c.join(member, "--autopilot")
     c.await_note("Removes no living voter")

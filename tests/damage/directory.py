@@ -207,7 +207,8 @@ def an_overruled_member_answers_only_for_itself(c: Cluster) -> None:
         c.expect_unavailable(1, "kv/txn", compare=COMPARES_ACCOUNT, success=PUTS_PAID)
         c.expect_unavailable(1, "lease/grant", TTL=100)
         check(c.get(1, is_local=True) == "xay-1000-to-alice" and not c.get(0, "paid"), "a refused write has had an effect")
-        check("may be old" in c.ctl("snapshot", "save", "--command-timeout=10s", str(c.folder / "own.db"), at=[1], status=1), "it is fine")
+        failure = c.ctl("snapshot", "save", "--command-timeout=10s", str(c.folder / "own.db"), at=[1], status=1)
+        check("may be old" in failure, failure)
         c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "own.db"), at=[1])
         if not is_restarted:
             retry("the verdict is stored", lambda: (c.servers[1].dir / "member/differs").exists())
