@@ -31,3 +31,11 @@ async fn what_a_learner_refuses_goes_to_another_endpoint() {
         both(&["lock", "l", "true"]).expect("a lock");
     }
 }
+
+#[tokio::test]
+async fn a_member_with_a_vote_is_not_on_trial() {
+    let scratch = TempDir::new("compare-voter");
+    let voter = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let refusal = etcdctl(voter.port, &["member", "compare", "m1", "--duration=10ms"]).expect_err("a refusal");
+    assert!(refusal.contains("m1 has a vote, so this is no trial"), "{refusal}");
+}

@@ -40,7 +40,8 @@ pub const COMMAND: Command = Command {
            It shows how often their keys were equal, how far the member is behind, and what each member uses.\n\
            The members compare their keys after each compaction; this command only reads their metrics.\n\
            The exit code is 0 only if the last comparison has agreed, none has differed since the member's start, and the\n\
-           member is undamaged and has caught up with the others within --duration.",
+           member is an undamaged learner that has caught up with the others within --duration. A member with a vote fails,\n\
+           because the cluster depends on it.",
     example: "  @NAME@ member compare trial",
     flags: FLAGS,
     run: Some(run),
@@ -89,7 +90,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let request = MemberListRequest { linearizable: false };
         let mut members = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?.members;
         members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
-        let id = find_member(members.iter(), &invocation.text(0))?.id;
+        let on_trial = find_member(members.iter(), &invocation.text(0))?;
+        let id = on_trial.id;
         let urls = invocation.flags.get(METRICS_URLS);
         // All first pages are read before any second one, however long a member takes.
         let firsts = join_all(members.iter().map(|member| first_page(ctx, member, urls))).await;
@@ -97,7 +99,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let measure = |(member, first)| async move { Row { member, sample: sample(ctx, member, first).await } };
         let rows = join_all(members.iter().zip(firsts).map(measure)).await;
         let (own, others): (Vec<&Row<'_>>, Vec<&Row<'_>>) = rows.iter().partition(|row| row.member.id == id);
-        let (name, comparisons) = (name_of(own[0].member), own[0].comparisons()?);
+        // The list may be from a member that lags, and the promotion may have come during the wait.
+        let has_vote = !on_trial.is_learner || own[0].metrics().value("etcd_server_is_learner") == Some(0);
+        let refuse_vote = || if has_vote { Err(vote_error(on_trial)) } else { Ok(()) };
+        let name = name_of(on_trial);
+        let comparisons = own[0].comparisons().or_else(|unreadable| refuse_vote().and(Err(unreadable)))?;
         let newest = others.iter().filter_map(|row| row.revision()).max();
         // The pages are of slightly different moments, so the member may seem to be ahead.
         let behind = newest.zip(own[0].revision()).map(|(newest, revision)| (newest - revision).max(0));
@@ -106,9 +112,19 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         } else {
             print(&as_text(&name, &comparisons, behind, &rows))?;
         }
+        refuse_vote()?;
         let has_caught_up = follows(own[0], &others);
         comparisons.verdict(&name, has_caught_up).map_err(Exit::error)
     })
+}
+
+fn vote_error(member: &Member) -> Exit {
+    Exit::error(format!(
+        "{} has a vote, so this is no trial: the cluster depends on it, and it may become the leader. k3s and RKE2 promote \
+         every learner. If it was meant to be on trial, remove it from the cluster before you stop it; its ID is {:x}",
+        name_of(member),
+        member.id
+    ))
 }
 
 /// Whether the member has reached what the others had, and they have reached what it had. One that is ahead has the log of
