@@ -220,28 +220,70 @@ async fn is_as_before(cluster: &Cluster, added: u64) {
     assert_eq!(cluster.get(2, "a").await.expect("a value"), "1");
 }
 
+/// Awaits the end of a member that was started, and checks its error and the remedy.
+async fn fails_to_start(cluster: &mut Cluster, index: usize, reason: &str) {
+    let mut server = cluster.take(index);
+    assert_eq!(server.ended().await.code(), Some(1), "{}", server.log());
+    let log = server.log();
+    let last = log.lines().last().expect("a line");
+    let remedy = log.lines().rfind(|line| line.contains("\"remedy\"")).expect("a remedy");
+    assert!(last.contains(reason) && remedy.contains("--initial-cluster-state existing"), "{log}");
+}
+
+/// Starts a member as one of a new cluster of `count`, while no other member can object.
+async fn start_unnoticed(cluster: &mut Cluster, index: usize, count: usize) {
+    let others = cluster.running();
+    others.iter().for_each(|other| cluster.server(*other).signal("-STOP"));
+    cluster.start(index, "new", &cluster.names(count));
+    until("its log", async || cluster.data(index).join("member/wal").exists().then_some(())).await;
+    others.iter().for_each(|other| cluster.server(*other).signal("-CONT"));
+}
+
+#[tokio::test]
+async fn a_replacement_that_takes_the_removed_id_fails_at_each_start() {
+    let mut cluster = Cluster::form("removed-id", &[]).await;
+    let leader = cluster.leader().await;
+    let index = (leader + 1) % 3;
+    let (id, url) = (cluster.id(index).await, cluster.peer_url(index));
+    cluster.take(index).kill();
+    healthy(async || cluster.remove(leader, id).await).await;
+    cluster.members((leader + 2) % 3).await;
+    std::fs::remove_dir_all(cluster.data(index)).expect("wiped");
+    cluster.start(index, "new", &cluster.names(3));
+    fails_to_start(&mut cluster, index, "can never join").await;
+
+    healthy(async || cluster.add(leader, &[&url], false).await).await;
+    cluster.members((leader + 2) % 3).await;
+    cluster.start(index, "new", &cluster.names(3));
+    fails_to_start(&mut cluster, index, "has added this peer URL").await;
+    start_unnoticed(&mut cluster, index, 3).await;
+    fails_to_start(&mut cluster, index, "can never join").await;
+    cluster.start(index, "new", &cluster.names(3));
+    fails_to_start(&mut cluster, index, "can never join").await;
+}
+
 #[tokio::test]
 async fn an_added_member_that_starts_a_new_cluster_is_refused() {
     let mut cluster = Cluster::form("founder", &[]).await;
     let id = voter(&mut cluster).await;
-    let ignored = "\"request sent was ignored by remote peer due to cluster ID mismatch\"";
+    let refusal = format!("has added this peer URL as member {id:x}");
     cluster.start(3, "new", &cluster.names(4));
+    fails_to_start(&mut cluster, 3, &refusal).await;
+    assert!(!cluster.data(3).join("member/wal").exists());
+
+    start_unnoticed(&mut cluster, 3, 4).await;
+    let ignored = "\"request sent was ignored by remote peer due to cluster ID mismatch\"";
     cluster.server(3).writes(ignored).await;
     cluster.server(3).writes("\"request sent was ignored due to cluster ID mismatch\"").await;
     for index in 0..3 {
         cluster.server(index).writes("\"request cluster ID mismatch\"").await;
     }
+    fails_to_start(&mut cluster, 3, &refusal).await;
     is_as_before(&cluster, id).await;
     // With its current data, it cannot join as another member either.
-    cluster.take(3).stop();
-    let mismatches = cluster.server(2).log().matches("request cluster ID mismatch").count();
     cluster.start(3, "existing", &cluster.names(4));
-    until("it is refused again", async || {
-        (cluster.server(2).log().matches("request cluster ID mismatch").count() > mismatches).then_some(())
-    })
-    .await;
+    fails_to_start(&mut cluster, 3, &refusal).await;
     is_as_before(&cluster, id).await;
-    cluster.take(3).stop();
     std::fs::remove_dir_all(cluster.data(3)).expect("wiped");
     cluster.start(3, "existing", &cluster.names(4));
     cluster.serves(3).await;

@@ -128,6 +128,14 @@ fn of_boot(error: &BootError) -> &'static str {
             "Point --data-dir at this member's data. If that is lost, run `etcdctl member remove` and `etcdctl member add`, \
              and start it with the settings that this prints."
         }
+        AddedToExisting { .. } => {
+            "Start with --initial-cluster-state existing, and the other settings that `etcdctl member add` has printed. If the \
+             data directory has files already, move it away first."
+        }
+        RemovedBeforeJoining { .. } => {
+            "Run `etcdctl member add`, unless `etcdctl member list` has this peer URL already. Then move the data directory \
+             away, and start with --initial-cluster-state existing and the other settings that `member add` prints."
+        }
         NoClusterInfo => {
             "Start the other members, and check their peer URLs in --initial-cluster, the firewall and TLS."
         }

@@ -41,15 +41,27 @@ impl BootOptions {
 }
 
 impl NewCluster {
-    /// Fails if this member was already part of the running cluster and has lost its data: a new start could vote
-    /// again in a term in which it has already voted. `answer` is the response of another member to `/members`.
-    pub fn check_not_bootstrapped(&self, answer: &[Member]) -> Result<(), BootError> {
-        let known = answer.iter().find(|member| member.id == self.member_id);
-        match known {
-            Some(member) if !member.client_urls.is_empty() => {
-                Err(BootError::AlreadyBootstrapped { member: self.member_id })
-            }
-            Some(_) | None => Ok(()),
+    /// Fails if this member can't become a part of the cluster that runs already. `cluster_id` and `answer` are the response
+    /// of another member to `/members`.
+    pub fn check_not_bootstrapped(&self, cluster_id: u64, answer: &[Member]) -> Result<(), BootError> {
+        let has_started = |member: &Member| !member.client_urls.is_empty();
+        if let Some(known) = answer.iter().find(|member| member.id == self.member_id) {
+            // It has lost its data, and a new start could vote again in a term in which it has already voted.
+            return if has_started(known) { Err(BootError::AlreadyBootstrapped { member: known.id }) } else { Ok(()) };
+        }
+        // The others may be starting with wrong flags, which can still be corrected.
+        if !answer.iter().any(has_started) {
+            return Ok(());
+        }
+        let own = self.members.iter().filter(|member| member.id == self.member_id);
+        let own_urls: Vec<&String> = own.flat_map(|member| &member.peer_urls).collect();
+        let awaits_it =
+            |member: &&Member| !has_started(member) && member.peer_urls.iter().any(|url| own_urls.contains(&url));
+        match answer.iter().find(awaits_it) {
+            Some(added) => Err(BootError::AddedToExisting { member: added.id }),
+            None if cluster_id == self.cluster_id => Err(BootError::RemovedBeforeJoining { member: self.member_id }),
+            // That cluster may be about to be replaced by this one.
+            None => Ok(()),
         }
     }
 }

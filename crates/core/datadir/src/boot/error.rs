@@ -35,6 +35,14 @@ pub enum BootError {
     /// The member was already part of the running cluster and has lost its data.
     #[error("member {member:x} has already been bootstrapped")]
     AlreadyBootstrapped { member: u64 },
+    /// The ID that `--initial-cluster-state new` derives is not the one that `member add` has chosen.
+    #[error(
+        "a running cluster has added this peer URL as member {member:x}, but this member was started as one of a new cluster"
+    )]
+    AddedToExisting { member: u64 },
+    /// The member has no data of the cluster, and its ID is that of a removed one.
+    #[error("member {member:x} can never join: the member has been permanently removed from the cluster")]
+    RemovedBeforeJoining { member: u64 },
     /// None of the existing members has responded. Returned by the caller, which sends the requests.
     #[error("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")]
     NoClusterInfo,

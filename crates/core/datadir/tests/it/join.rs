@@ -133,13 +133,41 @@ fn a_former_member_does_not_bootstrap_the_cluster_again() {
     assert_eq!(options.remote_peer_urls(), ["http://a:2380"]);
     let new_cluster = options.new_cluster().unwrap();
     assert_eq!(new_cluster.members.len(), 2);
-    assert!(new_cluster.check_not_bootstrapped(&[]).is_ok());
+    assert!(new_cluster.check_not_bootstrapped(new_cluster.cluster_id, &[]).is_ok());
     let mut answer = new_cluster.members.clone();
-    assert!(new_cluster.check_not_bootstrapped(&answer).is_ok(), "the member has not started yet");
+    assert!(
+        new_cluster.check_not_bootstrapped(new_cluster.cluster_id, &answer).is_ok(),
+        "the member has not started yet"
+    );
     let own = answer.iter_mut().find(|member| member.id == new_cluster.member_id).unwrap();
     own.client_urls = vec!["http://b:2379".into()];
-    let error = new_cluster.check_not_bootstrapped(&answer).unwrap_err();
+    let error = new_cluster.check_not_bootstrapped(new_cluster.cluster_id, &answer).unwrap_err();
     assert_eq!(error.to_string(), format!("member {:x} has already been bootstrapped", new_cluster.member_id));
+}
+
+#[test]
+fn a_member_that_the_running_cluster_would_never_accept_does_not_bootstrap() {
+    let new_cluster = BootOptions { join: None, ..joining(&MemDisk::new(1), running()) }.new_cluster().unwrap();
+    let (same, other) = (new_cluster.cluster_id, new_cluster.cluster_id + 1);
+    let (mut own, mut answer): (Vec<_>, Vec<_>) =
+        new_cluster.members.iter().cloned().partition(|member| member.id == new_cluster.member_id);
+    assert!(new_cluster.check_not_bootstrapped(same, &answer).is_ok(), "no member has started yet");
+    answer[0].client_urls = vec!["http://a:2379".into()];
+    assert!(matches!(new_cluster.check_not_bootstrapped(same, &answer), Err(BootError::RemovedBeforeJoining { .. })));
+    assert!(new_cluster.check_not_bootstrapped(other, &answer).is_ok());
+    own[0].id = 7;
+    answer.append(&mut own);
+    for id in [same, other] {
+        assert!(matches!(
+            new_cluster.check_not_bootstrapped(id, &answer),
+            Err(BootError::AddedToExisting { member: 7 })
+        ));
+    }
+    answer[1].client_urls = vec!["http://b:2379".into()];
+    assert!(
+        new_cluster.check_not_bootstrapped(other, &answer).is_ok(),
+        "a cluster with a new token replaces the old one"
+    );
 }
 
 fn append(index: u64, entries: Vec<Entry>, commit: u64) -> Message {

@@ -33,7 +33,7 @@ pub async fn consult_members(
         match peer_client.members(&url, NEW_CLUSTER_TIMEOUT).await {
             Ok(answer) => {
                 let members: Vec<_> = answer.members.iter().map(from_proto).collect();
-                new_cluster.check_not_bootstrapped(&members)?;
+                new_cluster.check_not_bootstrapped(answer.cluster, &members)?;
                 break;
             }
             // Most often it has not started yet.

@@ -4,6 +4,7 @@
 //! readable.
 
 mod listeners;
+mod never_joined;
 mod prepare;
 mod repair;
 mod run;

@@ -2,7 +2,7 @@
 
 use super::listeners::{Listeners, OpenListener};
 use super::threads::Threads;
-use super::{Ended, ServeError, log_removed};
+use super::{Ended, ServeError, log_removed, never_joined};
 use crate::clients::listen::Dispatcher;
 use crate::peers;
 use config::{Config, Url};
@@ -43,6 +43,7 @@ pub(super) async fn until_end(
     };
     let ready = tokio::select! {
         ready = started => ready,
+        refusal = never_joined::until_refused(config, &member.shared) => return Err(refusal.into()),
         // It would never become ready, and so never answer `doctor`.
         why = threads.doctor.integrity.until_stalled_without_donor() => {
             let log = LogCoverage::after(member.shared.published.status.get().snapshot_index);
@@ -66,6 +67,8 @@ pub(super) async fn until_end(
         config.listen_client_urls.iter().for_each(|url| lines::serving_clients(traffic, url));
         config.listen_client_http_urls.iter().for_each(|url| lines::serving_clients("http", url));
         config.console.urls.iter().for_each(|url| log_console(config, url));
+    } else if never_joined::applies(config, &member.shared) {
+        return Err(BootError::RemovedBeforeJoining { member: member.shared.identity.member_id }.into());
     } else {
         // It was removed before it was ready, and learned that from its log.
         service_manager::ready();

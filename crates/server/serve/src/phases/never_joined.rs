@@ -1,0 +1,41 @@
+//! Recognises a member that has never been a part of its cluster, and never can be. Its first start checks that too, but
+//! only if another member answers at that moment.
+//!
+//! Such a member is a failed start. One that was removed after it had joined exits cleanly instead, so that a service
+//! manager leaves it alone.
+
+use config::Config;
+use datadir::boot::{BootError, NewCluster};
+use member::context::MemberContext;
+use member::startup::joining::from_proto;
+use peer::PeerClient;
+
+/// The term of the entries that a first start writes itself. Each leader has a later one.
+const BOOTSTRAP_TERM: u64 = 1;
+
+/// Whether the member has never met a leader. With `--join`, it gets a new ID by itself.
+pub(super) fn applies(config: &Config, member: &MemberContext) -> bool {
+    config.automation.join_urls.is_empty() && member.published.status.get().term <= BOOTSTRAP_TERM
+}
+
+/// Ends if a running cluster waits for this peer URL under another ID.
+pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> BootError {
+    let peers = PeerClient::new(member.settings.dialing.clone());
+    let (member_id, cluster_id) = (member.identity.member_id, member.identity.cluster_id);
+    loop {
+        tokio::time::sleep(config.request_timeout()).await;
+        let members = member.published.reader.view().members().iter().cloned().collect();
+        let own = NewCluster { member_id, cluster_id, members };
+        let others = own.members.iter().filter(|other| other.id != member_id && applies(config, member));
+        for url in others.flat_map(|other| &other.peer_urls) {
+            let Ok(answer) = peers.members(url, config.election_timeout).await else { continue };
+            let listed: Vec<_> = answer.members.iter().map(from_proto).collect();
+            // The other refusals are about a member without data, and this one may have been restored.
+            if let Err(refusal @ BootError::AddedToExisting { .. }) =
+                own.check_not_bootstrapped(answer.cluster, &listed)
+            {
+                return refusal;
+            }
+        }
+    }
+}
