@@ -258,16 +258,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A member cannot use the archive.
-          description: '{{ $labels.instance }} of {{ $labels.job }} fails to read or write the archive; its log says why.'
+          summary: A member reports a fault of the archive.
+          description: '{{ $labels.instance }} of {{ $labels.job }} cannot keep the archive complete; `etcdctl doctor` says why.'
 
       - alert: quorateArchiveNotRestorable
         expr: min without (instance) (quorate_archive_restorable{job=~".*etcd.*"}) == 0
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: The archive lacks a full snapshot.
-          description: 'The newest changes of {{ $labels.job }} cannot be restored, because no full snapshot leads up to them.'
+          summary: The archive cannot restore the newest state.
+          description: 'The newest changes of {{ $labels.job }} cannot be restored; `etcdctl archive status` says why.'
 
       - alert: quorateArchiveCheckFailed
         expr: quorate_archive_check_failed{job=~".*etcd.*"} == 1

@@ -1,5 +1,6 @@
 //! Clusters of three processes: they start, lose members, recover, and change their membership.
 
+mod archive;
 mod data;
 mod failover;
 mod forwarding;

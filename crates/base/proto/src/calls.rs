@@ -12,6 +12,12 @@ pub const ACCEPTS_LEARNER: &str = "quorate-accepts-learner";
 /// The error in the status of an archive whose member may not have the cluster's newest entries. It ends with an election.
 pub const ARCHIVE_LEFT_BEHIND: &str =
     "the member has no leader or can't catch up, so the archive may lack newer writes";
+/// The error in the status of an archive while another member writes a second one under the same URL.
+pub const ARCHIVE_NOT_SHARED: &str = "the members don't share the archive's location, so each writes an archive of its own; \
+    mount the same network share on all machines, or use object storage";
+/// The error in the status of an archive while the cluster has keys of the v2 API.
+pub const ARCHIVE_LACKS_V2_KEYS: &str =
+    "the cluster has keys of the v2 API, which an archive cannot restore; move them to the v3 API, or delete them";
 
 /// One row of the table.
 #[derive(Debug)]

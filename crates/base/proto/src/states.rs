@@ -3,9 +3,13 @@
 //! On the wire, a state is a text field that is empty if all is well. The names and types of these fields are released,
 //! so they can't change. Code should read them through the methods here.
 
+use crate::calls::ARCHIVE_LEFT_BEHIND;
 use crate::etcdserverpb::Member;
-use crate::quoratepb::Attempt;
+use crate::quoratepb::{ArchiveStatusResponse, Attempt};
 use crate::reports::{LinkFacts, MemberReadiness};
+
+/// An archive that is further behind has a problem.
+const ARCHIVE_LAG_MS_MAX: i64 = 60_000;
 
 /// Whether the cluster can count on a member at the moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,5 +69,44 @@ impl Attempt {
     /// Whether the request has failed. The field `error` then says why.
     pub fn has_failed(&self) -> bool {
         !self.error.is_empty()
+    }
+}
+
+/// Why an archive can't be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArchiveProblem<'a> {
+    /// Holds the reason.
+    Failing(&'a str),
+    /// It lacks writes that are more than a minute old.
+    Behind,
+    /// No full snapshot leads up to its end.
+    Incomplete,
+}
+
+impl ArchiveStatusResponse {
+    /// The most serious problem of an archive that is enabled.
+    pub fn problem(&self) -> Option<ArchiveProblem<'_>> {
+        if !self.error.is_empty() {
+            Some(ArchiveProblem::Failing(&self.error))
+        } else if self.lag_ms > ARCHIVE_LAG_MS_MAX {
+            Some(ArchiveProblem::Behind)
+        } else {
+            self.incomplete.then_some(ArchiveProblem::Incomplete)
+        }
+    }
+
+    /// Whether the member may not have the cluster's newest entries.
+    pub fn is_left_behind(&self) -> bool {
+        self.error == ARCHIVE_LEFT_BEHIND
+    }
+
+    /// Whether no other member can know more about the archive. A writer that is cut off may have been replaced.
+    pub fn is_authoritative(&self) -> bool {
+        self.writing && !self.is_left_behind()
+    }
+
+    /// Of the statuses of several members, the one with the highest rank speaks for the cluster.
+    pub fn rank(&self) -> impl Ord + use<> {
+        (self.is_authoritative(), self.writing, self.enabled, !self.error.is_empty(), self.revision)
     }
 }

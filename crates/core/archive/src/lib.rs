@@ -35,4 +35,4 @@ pub use time::Time;
 pub use times::{EarlierTimes, SAVE_INTERVAL, TimesFile};
 pub use typed_time::{TypedTime, Zones};
 pub use verify::Verified;
-pub use writer::{CLOCK_LEAD_MAX, Member, MemberCondition, Notice, Now, Status, Writer, WriterOptions};
+pub use writer::{CLOCK_LEAD_MAX, Member, MemberCondition, Notice, Now, Run, Status, Writer, WriterOptions};

@@ -1,5 +1,6 @@
 //! Merges the facts from several sources into one set.
 
+use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED};
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
 use proto::quoratepb::StoreFacts;
 use proto::reports::member_facts::Detail;
@@ -13,6 +14,8 @@ pub const LOGIN_TIMEOUT: &str = "the login has timed out";
 /// A part of the error of a link that leads to another cluster. Earlier releases have this text too.
 pub const OTHER_CLUSTER: &str = "a member of another cluster answers";
 const HIDDEN: &str = "only root may see the cause";
+/// These errors name nothing, and the findings depend on them.
+const PUBLIC_ERRORS: [&str; 4] = ["", ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED, ARCHIVE_LACKS_V2_KEYS];
 
 /// Adds the facts of a member, unless more detailed ones are present. If the member reports nothing, the first reason
 /// for that is kept.
@@ -83,7 +86,7 @@ pub fn remove_private(cluster: &mut ClusterFacts) {
         facts.settings.retain(|setting| !setting.name.starts_with("archive"));
         facts.archive.iter_mut().for_each(|archive| archive.url.clear());
         let errors = facts.archive.iter_mut().map(|archive| &mut archive.error).chain([&mut facts.audit_error]);
-        errors.filter(|error| !error.is_empty()).for_each(|error| HIDDEN.clone_into(error));
+        errors.filter(|error| !PUBLIC_ERRORS.contains(&error.as_str())).for_each(|error| HIDDEN.clone_into(error));
     }
 }
 

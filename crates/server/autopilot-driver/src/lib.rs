@@ -204,6 +204,9 @@ impl AutopilotDriver {
         report.writes_stall = self.member.gauges.are_writes_stalled();
         report.roles_hash = roles_hash(self.member.identity.cluster_id, &roles(&view.members().to_proto()));
         report.applied_index = view.applied_entry().index;
+        if let Some(archive) = &self.member.archive {
+            member::archiver::cluster_watch::add_to_report(archive, &mut report);
+        }
         report.has_room = self.member.settings.fits_quota(view.kv(), view.kv().needed_size() / 4);
         if self.member.published.status.get().leader == report.id {
             // An operator who has just changed a setting must see it, also before the next round.

@@ -85,7 +85,7 @@ impl Doctor {
             certificates: files.certificates,
             settings: self.settings.clone(),
             election_timeout_ms: millis(member.settings.limits.election_timeout),
-            archive: member.archive.as_ref().map(|archive| archive.response(archive.report())),
+            archive: member.archive.as_ref().map(|archive| archive.report(&view).response),
             archive_lost_objects: recent.has_archive_losses,
             audit_error: self.activity.audit_log.as_ref().and_then(|log| log.failure()).unwrap_or_default(),
             shortages: member.sharing.overload.shortages.recent(),

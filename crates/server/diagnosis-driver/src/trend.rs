@@ -38,7 +38,7 @@ impl Sample {
             slow_syncs: slow.map(|(count, _)| count).sum(),
             has_unsynced: node.unsynced_bytes > 0,
             slow_watchers: member.hubs.stats().slow_watchers,
-            archive_losses: member.archive.as_ref().map_or(0, |archive| archive.report().status.losses),
+            archive_losses: member.archive.as_ref().map_or(0, |archive| archive.status().losses),
         }
     }
 }

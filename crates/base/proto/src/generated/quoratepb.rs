@@ -310,7 +310,7 @@ pub struct ArchiveStatusResponse {
     /// When the archive last passed its scheduled check, since the Unix epoch.
     #[prost(int64, tag = "9")]
     pub verified_time_ms: i64,
-    /// Why the archive cannot be written or failed its check. Empty if all is well.
+    /// Why the archive lacks writes, cannot be written, or failed its check. Empty if all is well.
     #[prost(string, tag = "10")]
     pub error: ::prost::alloc::string::String,
     /// The store was not seen to have a full snapshot and all changes after it.

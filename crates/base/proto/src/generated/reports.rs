@@ -471,6 +471,14 @@ pub struct MemberReport {
     /// A hash of its cluster's ID and of the IDs and roles of its members. 0 from earlier releases.
     #[prost(fixed64, tag = "20")]
     pub roles_hash: u64,
+    /// Only of a member that writes an archive: its URL, and the entries that the member has put there since it took over.
+    /// Those are the ones after the first index, up to the second.
+    #[prost(string, tag = "21")]
+    pub archive_url: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "22")]
+    pub archived_after_index: u64,
+    #[prost(uint64, tag = "23")]
+    pub archived_last_index: u64,
 }
 /// What a member knows about its data. Each text is empty if all is well.
 #[derive(Clone, PartialEq, ::prost::Message)]

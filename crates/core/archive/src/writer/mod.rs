@@ -94,6 +94,8 @@ pub struct WriterOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     pub is_writing: bool,
+    /// `None` unless this member writes.
+    pub run: Option<Run>,
     /// The end of the newest piece.
     pub end: Position,
     /// Whether a full snapshot leads up to `end`, and this member has seen the complete chain in the store.
@@ -110,6 +112,22 @@ pub struct Status {
     pub proved_at: Option<Duration>,
     /// The current error, if any.
     pub error: Option<String>,
+}
+
+/// The entries that one member has archived since it took over, without a piece of another member in between.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Run {
+    /// Where the archive ended at the takeover; 0 if it was empty.
+    pub after_index: u64,
+    pub last_index: u64,
+}
+
+impl Run {
+    /// Whether both have archived the same entry. In one store, each writer continues where the previous one has ended. So
+    /// runs that overlap prove that there are two stores.
+    pub fn overlaps(self, other: Run) -> bool {
+        self.after_index.max(other.after_index) < self.last_index.min(other.last_index)
+    }
 }
 
 /// Events for the member's log.
@@ -202,6 +220,10 @@ impl Writer {
             archive.loss.as_ref().map(|loss| format!("the archive can't be restored to its end: {}", loss.cause));
         Status {
             is_writing: self.is_writing(),
+            run: match &self.role {
+                Role::Writing(session) => Some(session.run),
+                Role::StandingBy { .. } => None,
+            },
             end: own.map(KnownArchive::end).unwrap_or_default(),
             is_restorable: own
                 .is_some_and(|archive| !archive.needs_snapshot() && archive.is_proved() && archive.doubt().is_none()),

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::known::Head;
 use super::snapshot::Upload;
-use super::{Context, Member, Notice, Now};
+use super::{Context, Member, Notice, Now, Run};
 use crate::error::{Error, Result};
 use crate::format::{self, PieceHeader};
 use crate::marks::Mark;
@@ -21,6 +21,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 pub(super) struct Session {
     /// The next piece is due even if it is empty.
     pub is_piece_required: bool,
+    pub run: Run,
     staged: Option<StagedPiece>,
     turn: Turn,
     pub upload: Option<Upload>,
@@ -62,9 +63,17 @@ pub(super) enum PieceKind {
 }
 
 impl Session {
-    /// The first piece tells the other members of the new writer.
-    pub fn new() -> Session {
-        Session { is_piece_required: true, staged: None, turn: Turn::Piece, upload: None, expired: VecDeque::new() }
+    /// The archive ends at `after_index`. The first piece tells the other members of the new writer.
+    pub fn new(after_index: u64) -> Session {
+        let run = Run { after_index, last_index: after_index };
+        Session {
+            is_piece_required: true,
+            run,
+            staged: None,
+            turn: Turn::Piece,
+            upload: None,
+            expired: VecDeque::new(),
+        }
     }
 
     /// Continues what an earlier step could not finish; `None` if there is nothing to continue.
@@ -187,6 +196,7 @@ impl Session {
         assert!(header.number.wrapping_sub(last) == 1, "piece {} was created after piece {last}", header.number);
         context.written_bytes += content.len() as u64;
         self.turn = Turn::Part;
+        self.run.last_index = header.end.index;
         context.grown(Some(header), header.number, now);
         if let Some(upload) = self.upload.as_mut().filter(|upload| upload.manifest.is_none()) {
             upload.advanced_at = now.monotonic;

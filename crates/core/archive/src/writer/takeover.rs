@@ -105,7 +105,7 @@ impl Writer {
         }
         context.claim_location(member)?;
         context.notices.push(Notice::Writing);
-        self.role = Role::Writing(Box::new(Session::new()));
+        self.role = Role::Writing(Box::new(Session::new(context.archive.end().index)));
         Ok(())
     }
 }

@@ -57,6 +57,22 @@ fn a_follower_takes_over_from_a_silent_writer_which_then_stands_by() {
 }
 
 #[test]
+fn the_runs_of_two_writers_overlap_only_if_their_stores_differ() {
+    for is_shared in [true, false] {
+        let (mut cluster, first) = Cluster::archived();
+        if !is_shared {
+            cluster.store = Default::default();
+        }
+        let mut second = cluster.archiver(CLUSTER_ID);
+        cluster.put(1);
+        cluster.run(&mut second, 20);
+        // The first one has not looked at its store since.
+        let [one, other] = [&first, &second].map(|archiver| archiver.writer.status().run.unwrap());
+        assert_eq!((one.overlaps(other), other.overlaps(one)), (!is_shared, !is_shared));
+    }
+}
+
+#[test]
 fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
     for condition in [MemberCondition::Differs, MemberCondition::Removed, MemberCondition::Sound] {
         let is_doubted = condition != MemberCondition::Sound;

@@ -14,7 +14,7 @@ use super::upstream::Upstream;
 /// The status of the archive's writer or, if there is none, the most informative status of another member.
 pub async fn archive_status(upstream: &Upstream, call: &Call) -> Result<Bytes, Status> {
     let all: Vec<ArchiveStatusResponse> = ask_all(upstream, call).await?;
-    let best = all.iter().max_by_key(|one| (one.writing, one.enabled, !one.error.is_empty(), one.revision));
+    let best = all.iter().max_by_key(|one| one.rank());
     Ok(best.map(Message::encode_to_vec).unwrap_or_default().into())
 }
 

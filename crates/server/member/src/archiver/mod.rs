@@ -2,6 +2,7 @@
 //! applier, which only records when it applied each entry.
 
 mod checker;
+pub mod cluster_watch;
 mod key_watch;
 mod shared_state;
 mod times_saver;

@@ -205,10 +205,10 @@ impl MemberStatus {
                 certificates: diagnosis_driver::certificates_of(&facts, shared.identity.member_id).to_vec(),
             }),
             v2: Some(V2Store(view.v2().stats().clone())),
-            archive: shared.archive.as_ref().map(|state| state.report()).map(|report| ArchiveScrape {
-                revision: report.revision(),
-                lag: report.lag,
-                has_failed_check: report.check_failure.is_some(),
+            archive: shared.archive.as_ref().map(|state| state.report(&view)).map(|report| ArchiveScrape {
+                response: report.response,
+                is_restorable: report.is_restorable,
+                has_failed_check: report.has_failed_check,
                 status: report.status,
             }),
         }

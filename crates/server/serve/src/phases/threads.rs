@@ -126,6 +126,7 @@ impl Threads {
             peers.transport().spawn(Box::pin(join.follow_up(handle.clone(), autopilot.clone(), member.phase.clone())));
         }
         peers.transport().spawn(Box::pin(integrity.start(handle.clone(), is_paused)?));
+        peers.transport().spawn(Box::pin(member::archiver::cluster_watch::run(handle.clone())));
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
         lines::now_serving(config, member.shared.identity.member_id);
         Ok(Threads { member, clients, peers, handle, limits, doctor })

@@ -8,16 +8,15 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, Code, methods};
 use ctl_common::archive::wants_json;
-use proto::calls::ARCHIVE_LEFT_BEHIND;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
+use proto::states::ArchiveProblem;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::context::{self, Context};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const LAG_MS_MAX: i64 = 60_000;
 
 cli::flags! {
     FLAGS:
@@ -29,7 +28,8 @@ pub const COMMAND: Command = Command {
     short: "Shows how far the archive is behind",
     long: "Shows how far the archive is behind.\n\n\
            The command finds the member that writes the archive, and asks it. The exit code is 1 if the archive is off, is\n\
-           failing, has no full snapshot, or is more than a minute behind.",
+           failing, has no full snapshot, or is more than a minute behind. It is also 1 if the writer is cut off from the\n\
+           cluster, if the members don't share the archive's location, or if the cluster has keys of the v2 API.",
     example: "  @NAME@ archive status\n  # before risky work: make sure that the present state can be restored\n  @NAME@ \
               archive status --wait 1m",
     flags: FLAGS,
@@ -59,7 +59,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = began.elapsed();
             found = match ask(ctx, clients, &found.endpoint).await? {
-                Ok(again) if again.status.writing => again,
+                Ok(again) if again.status.is_authoritative() => again,
                 _ => find_writer(ctx, clients).await?,
             };
         }
@@ -68,13 +68,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         } else if found.status.enabled {
             print(&as_text(&found))?;
         }
-        match &found.status {
-            status if !status.enabled => Err(Exit::error("the archive is off; start the members with --archive-to")),
-            status if !status.error.is_empty() => Err(Exit::error(&status.error)),
+        match found.status.problem() {
+            _ if !found.status.enabled => Err(Exit::error("the archive is off; start the members with --archive-to")),
+            Some(ArchiveProblem::Failing(error)) => Err(Exit::error(error)),
             _ if is_behind(&found, waited) => Err(Exit::error("the archive has not caught up in time")),
-            status if status.incomplete => Err(Exit::error("the archive lacks a full snapshot; --wait waits for it")),
-            status if status.lag_ms > LAG_MS_MAX => Err(Exit::error("the archive is more than a minute behind")),
-            _ => Ok(()),
+            Some(ArchiveProblem::Incomplete) => {
+                Err(Exit::error("the archive lacks a full snapshot; --wait waits for it"))
+            }
+            Some(ArchiveProblem::Behind) => Err(Exit::error("the archive is more than a minute behind")),
+            None => Ok(()),
         }
     })
 }
@@ -84,7 +86,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// earlier cluster.
 fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) -> bool {
     !status.incomplete
-        && status.error != ARCHIVE_LEFT_BEHIND
+        && !status.is_left_behind()
         && (wanted..=status.header.unwrap_or_default().revision).contains(&status.revision)
         && u128::try_from(status.lag_ms).is_ok_and(|lag_ms| lag_ms <= waited.as_millis())
 }
@@ -117,7 +119,7 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
     let (mut others, mut failure) = (Vec::new(), None);
     while let Some(endpoint) = endpoints.get(next) {
         match ask(ctx, clients, endpoint).await? {
-            Ok(found) if found.status.writing => return Ok(found),
+            Ok(found) if found.status.is_authoritative() => return Ok(found),
             Ok(found) => others.push(found),
             Err(error) => failure = failure.or(Some((endpoint.clone(), error))),
         }
@@ -130,9 +132,7 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
             endpoints.extend(unasked.filter_map(|member| member.client_urls.into_iter().next()));
         }
     }
-    let best = others
-        .into_iter()
-        .max_by_key(|Found { status, .. }| (status.enabled, !status.error.is_empty(), status.revision));
+    let best = others.into_iter().max_by_key(|found| found.status.rank());
     match (best, failure) {
         (Some(best), Some((endpoint, error))) if !best.status.enabled => Err(Exit::error(format!(
             "the members that answer have no archive, and {endpoint} does not answer: {error}"

@@ -12,6 +12,7 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{AuthenticateRequest, Member, MemberListRequest, ResponseHeader, StatusRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse, ReadinessRequest};
 use proto::reports::MemberReadiness;
+use proto::states;
 use tokio::time::{Instant, timeout};
 
 use super::directory::{Directory, ROOT_PASSWORD};
@@ -22,8 +23,7 @@ use super::rounds::Port;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CALL_TIMEOUT: Duration = Duration::from_secs(6);
 /// A member answers only after it has given up on those that hang.
-const READINESS_TIMEOUT: Duration = Duration::from_secs(15);
-const LAG_MS_MAX: i64 = 60_000;
+const READINESS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why the archive lacks recent writes.
 pub enum ArchiveProblem {
@@ -130,18 +130,17 @@ impl Live {
         let newest =
             answers.iter().max_by_key(|status| status.header.map(|header| header.revision)).and_then(cluster_id);
         answers.retain(|status| cluster_id(status) == newest);
-        let weight = |status: &ArchiveStatusResponse| (status.writing, !status.error.is_empty(), status.enabled);
-        let status = answers.into_iter().max_by_key(weight).expect("there is an answer");
-        Ok(match status {
+        let status = answers.into_iter().max_by_key(ArchiveStatusResponse::rank).expect("there is an answer");
+        Ok(match status.problem() {
             _ if status.enabled && !self.archive_urls.contains(&status.url) => {
                 let url = ctl_common::archive::shown(status.url.as_bytes());
                 Some(ArchiveProblem::Failing(format!("the members write another archive, {url}")))
             }
-            _ if !status.error.is_empty() => Some(ArchiveProblem::Failing(status.error)),
+            Some(states::ArchiveProblem::Failing(why)) => Some(ArchiveProblem::Failing(why.to_owned())),
             _ if !status.writing => Some(ArchiveProblem::NoWriter),
-            _ if status.incomplete => Some(ArchiveProblem::NoSnapshot),
-            _ if status.lag_ms > LAG_MS_MAX => Some(ArchiveProblem::Behind),
-            _ => None,
+            Some(states::ArchiveProblem::Incomplete) => Some(ArchiveProblem::NoSnapshot),
+            Some(states::ArchiveProblem::Behind) => Some(ArchiveProblem::Behind),
+            None => None,
         })
     }
 

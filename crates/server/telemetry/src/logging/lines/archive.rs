@@ -17,6 +17,10 @@ pub fn key_lost(url: &str, reason: &str) {
     error(message, &[("url", url.into()), ("error", reason.into())]);
 }
 
+pub fn not_shared(url: &str) {
+    error(proto::calls::ARCHIVE_NOT_SHARED, &[("url", url.into())]);
+}
+
 pub fn times_not_saved(reason: &str) {
     let message = "failed to save the times of unarchived changes; after a restart they will get its time";
     warn(message, &[("error", reason.into())]);
