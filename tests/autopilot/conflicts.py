@@ -251,15 +251,17 @@ def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: Cluster) ->
 
 
 @scenario
-def can_stop_says_whether_it_knows_the_links_of_etcd(c: Cluster) -> None:
+def can_stop_does_not_vouch_for_members_of_etcd(c: Cluster) -> None:
     everybody = [1, 2, 3]
     for member in everybody:
         c.launch(member, among=everybody, release="" if member == 1 else "3.7")
     c.await_members("m1 m2 m3")
-    await_page(c, 1, "can-stop", "a majority is 2; their connections with each other were not checked")
+    unchecked = "damage and free space on m2, m3; large writes between m2, m3"
     verdict = "m1 can stop: 2 other voters are ready, and a majority is 2"
-    unchecked = "not checked on m2, m3: damage, free space, large packets, and what a start needs"
-    expect(c.ctl("member", "can-stop", "m1", "--wait=1m", at=[1]), f"{verdict}; {unchecked}\n")
+    expect(c.ctl("member", "can-stop", "m1", "--wait=1m", "--allow-unchecked", at=[1]), f"{verdict}; not checked: {unchecked}\n")
+    expect(f"Not checked: {unchecked}." in c.ctl("member", "can-stop", "m1", at=[1], status=1), True)
+    status, page = fetch(f"{c.urls(1)}/can-stop")
+    expect((status, "--allow-unchecked" in page), (503, True))
 
 
 @scenario

@@ -76,7 +76,7 @@ def beside_etcd(c: Cluster, release: str) -> None:
                 eventually("the next to be wiped leads", partial(c.ctl, "move-leader", f"{c.members()[f'm{member}']:x}"), tolerated=(Failed,))
             c.wipe_and_await(member)
         for asked in (1, 2):
-            expect("2 other voters are ready" in c.ctl("member", "can-stop", "m3", "--wait=1m", at=[asked]), True)
+            expect("2 other voters are ready" in c.ctl("member", "can-stop", "m3", "--wait=1m", "--allow-unchecked", at=[asked]), True)
         c.ctl("autopilot", "set-size", "2", "--keep=m2,m3", at=[1])
         c.await_members("m2 m3")
 

@@ -213,6 +213,8 @@ class Relay:
         self.delay_secs = 0.0
         # What happens to the large request with which members check their links.
         self.large_request: Literal["passes", "vanishes", "closes the connection"] = "passes"
+        # A connection is closed once it has carried 500 kB in one direction.
+        self.cuts_long_transfers = False
         self._listener = socket.create_server(("127.0.0.1", c.port(3, 5)))
         threading.Thread(target=self._accept, args=[c.port(3, 1)], daemon=True).start()
         c.callback(self._listener.close)
@@ -226,9 +228,13 @@ class Relay:
                     threading.Thread(target=self._copy, args=pair, daemon=True).start()
 
     def _copy(self, source: socket.socket, target: socket.socket) -> None:
+        carried = 0
         with suppress(OSError):
             while data := source.recv(1 << 16):
                 time.sleep(self.delay_secs)
+                carried += len(data)
+                if self.cuts_long_transfers and carried > 500_000:
+                    break
                 if self.large_request == "passes" or b"x" * 1400 not in data:
                     target.sendall(data)
                 elif self.large_request == "closes the connection":
@@ -266,6 +272,33 @@ def large_packets_close_the_connection(c: Cluster) -> None:
     relay.large_request = "closes the connection"
     c.expect("large-packets", "from m1 to m3")
     relay.large_request = "passes"
+
+
+@fault
+def firewall_cuts_only_the_largest_writes(c: Cluster) -> None:
+    relay = Relay(c)
+    c.start()
+    c.ctl("member", "can-stop", "m2", "--wait=1m")
+    relay.cuts_long_transfers = True
+    eventually("m2 must stay", lambda: "no connection with each other" in c.attempt(*c.command("member", "can-stop", "m2")).stderr)
+    check("large-packets" in {finding["kind"] for finding in c.doctor(1)}, "doctor misses what can-stop sees")
+    relay.cuts_long_transfers = False
+    c.ctl("member", "can-stop", "m2", "--wait=1m")
+
+
+@fault
+def archive_directory_is_not_shared(c: Cluster) -> None:
+    def has_failing_status(member: int) -> bool:
+        return "don't share" in c.attempt(*c.command("archive", "status", at=[member])).stderr
+
+    share = c.folder / "share"
+    share.mkdir()
+    c.start(f"--archive-to={share}/archive", before={3: f"mount -t tmpfs none {share}"})
+    c.expect("archive-failing", "don't share the archive", secs=75)
+    for member in (1, 2, 3):
+        eventually(f"m{member} knows it", partial(has_failing_status, member))
+    c.kill(3)
+    c.launch(3, f"--archive-to={share}/archive").ready()
 
 
 @fault

@@ -68,9 +68,10 @@ def etcd_commits_nothing(c: Cluster) -> None:
         return max(each["Status"]["raftIndex"] for each in json.loads(c.ctl("endpoint", "status", "-w", "json")))
 
     c.start(programs=c.reference)
-    retry("all are ready", lambda: c.ctl("member", "ready"))
+    retry("all are ready", lambda: c.ctl("member", "ready", "--allow-unchecked"))
+    check("add --allow-unchecked" in c.ctl("member", "can-stop", "m2", status=1), "etcd counts as checked")
     before = last_index()
-    c.ctl("member", "can-stop", "m2")
+    c.ctl("member", "can-stop", "m2", "--allow-unchecked")
     check(last_index() > before, "no write has probed the disks")
     drop_large_packets(c)
     stop_writes(c)
@@ -320,6 +321,35 @@ def peer_certificates_are_refused(c: Cluster) -> None:
     shutil.copy(c.folder / "foreign.crt", c.folder / "trusted3.crt")
     expect_only("m3 refuses the peer certificates of m1, m2")
     shutil.copy(c.folder / "ca.crt", c.folder / "trusted3.crt")
+
+
+@fault
+def configuration_names_a_certificate_that_the_others_refuse(c: Cluster) -> None:
+    def files(name: str) -> dict[str, str]:
+        return {"cert-file": f"{c.folder}/{name}.crt", "key-file": f"{c.folder}/{name}.key", "trusted-ca-file": f"{c.folder}/ca.crt"}
+
+    def configure(name: str) -> None:
+        file.write_text(json.dumps(settings | {"peer-transport-security": files(name)}))
+
+    for authority in ("ca", "foreign"):
+        certify(c, authority, 400)
+    for name, authority in ("old", "ca"), ("renewed", "ca"), ("untrusted", "foreign"):
+        issue(c, name, authority)
+    c.peer_urls = {member: f"https://127.0.0.1:{c.port(member, 1)}" for member in (1, 2, 3)}
+    file = c.folder / "etcd.yaml"
+    settings: dict[str, object] = {"name": "m1", "data-dir": f"{c.folder}/m1", "initial-cluster": c.initial_cluster([1, 2, 3])}
+    settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
+    settings |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), c.peer_url(1))
+    configure("old")
+    c.launch(1, f"--config-file={file}")
+    c.without_console = {1}
+    for member in (2, 3):
+        c.launch(member, *(f"--peer-{flag}={path}" for flag, path in files("old").items()), f"--listen-peer-urls={c.peer_url(member)}")
+    configure("renewed")
+    retry("m1 can stop", lambda: c.ctl("member", "can-stop", "m1"))
+    configure("untrusted")
+    check("with its TLS settings for peers" in c.ctl("member", "can-stop", "m1", status=1), "m1 may stop")
+    configure("old")
 
 
 @fault

@@ -8,6 +8,7 @@ mod large_values;
 mod learners;
 mod lines;
 mod membership;
+mod next_start;
 mod proxy;
 mod restore;
 mod saving;

@@ -6,11 +6,22 @@
 //!
 //! Each verdict is a sentence that gives the reason.
 
+use std::collections::BTreeSet;
+
 use proto::etcdserverpb::Member;
 use proto::reports::MemberReadiness;
 use proto::states::Readiness;
 
 use crate::{majority, name_of};
+
+/// What becomes of a verdict that would be yes, but rests on something that nobody has checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unchecked<'a> {
+    /// It is no. Holds the next step for the operator, which ends the reason.
+    Refuse(&'a str),
+    /// It is yes, and names what was not checked.
+    Allow,
+}
 
 /// How many voters may fail, whichever they are. `None` if the cluster is not certain to commit even with all of them.
 ///
@@ -23,13 +34,18 @@ pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
 }
 
 /// Whether the cluster keeps working without the member, and the member can start again.
-pub fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
+pub fn can_stop(members: &[MemberReadiness], id: u64, unchecked: Unchecked<'_>) -> Result<String, String> {
     let verdict = can_lose(members, id)?;
     let row = find(members, id)?;
-    match restart_obstacle(members, row) {
-        Some(why) => Err(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row))),
-        None => Ok(verdict),
+    if let Some(why) = restart_obstacle(members, row) {
+        return Err(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row)));
     }
+    let mut gaps = Gaps::default();
+    if is_voter(row) {
+        gaps.add_start(row);
+        gaps.add_rest_without(members, id);
+    }
+    gaps.judge(verdict, &format!("it is not certain that {} can stop", name_in(row)), unchecked)
 }
 
 /// Whether the cluster keeps working if the member fails but stays in the member list.
@@ -43,7 +59,7 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
 
 /// Whether all voters are ready and can be restarted one at a time. A cluster of one or two voters is always
 /// unavailable during a restart, so there it is enough that each voter can start again.
-pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
+pub fn can_restart_one_by_one(members: &[MemberReadiness], unchecked: Unchecked<'_>) -> Result<String, String> {
     let voters = || members.iter().filter(|row| is_voter(row));
     let unready = not_ready(voters()).map(|(name, reason)| format!("{name} is not ready: {reason}"));
     let unready: Vec<String> = unready.collect();
@@ -51,11 +67,18 @@ pub fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String>
         return Err(unready.join("; "));
     }
     let has_margin = voters().count() > majority(voters().count());
-    voters().try_for_each(|row| match restart_obstacle(members, row) {
-        Some(why) => Err(format!("{} cannot stop: {why}", name_in(row))),
-        None if has_margin => can_lose(members, id_of(row)).map(drop),
-        None => Ok(()),
-    })
+    let mut gaps = Gaps::default();
+    for row in voters() {
+        if let Some(why) = restart_obstacle(members, row) {
+            return Err(format!("{} cannot stop: {why}", name_in(row)));
+        }
+        gaps.add_start(row);
+        if has_margin {
+            can_lose(members, id_of(row))?;
+            gaps.add_rest_without(members, id_of(row));
+        }
+    }
+    gaps.judge("All voters are ready".to_owned(), "it is not certain that the voters can be restarted", unchecked)
 }
 
 /// Whether the voters that should stay are all ready and connected with each other. Otherwise the autopilot might
@@ -93,18 +116,59 @@ fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Re
     if let Some(link) = broken_link(&ready).filter(|_| largest_group(&ready, are_linked) < needed) {
         return Err(format!("{name} cannot {verb}: {count}, but {link}"));
     }
-    let mut verdict = format!("{name} can {verb}: {count}, and a majority is {needed}");
-    if largest_group(&ready, are_known_linked) < needed {
-        verdict += "; their connections with each other were not checked";
+    Ok(format!("{name} can {verb}: {count}, and a majority is {needed}"))
+}
+
+/// The names of the members on which a yes depends, by what was not checked there.
+#[derive(Default)]
+struct Gaps {
+    start: BTreeSet<String>,
+    data: BTreeSet<String>,
+    links: BTreeSet<String>,
+}
+
+impl Gaps {
+    /// A member that has failed already has nothing to lose by a restart.
+    fn add_start(&mut self, row: &MemberReadiness) {
+        if row.is_ready() && !row.has_parsed_start_files {
+            self.start.insert(name_in(row));
+        }
     }
-    let silent = ready.iter().copied().chain(row.is_ready().then_some(row)).filter(|row| !row.reported_all_checks());
-    let mut names: Vec<String> = silent.map(name_in).collect();
-    if !names.is_empty() {
-        names.sort();
-        let facts = "damage, free space, large packets, and what a start needs";
-        verdict += &format!("; not checked on {}: {facts}", names.join(", "));
+
+    /// Adds nothing if the other voters have a majority that is checked in full.
+    fn add_rest_without(&mut self, members: &[MemberReadiness], id: u64) {
+        let voters = || members.iter().filter(|row| is_voter(row));
+        let ready: Vec<&MemberReadiness> = voters().filter(|row| row.is_ready() && id_of(row) != id).collect();
+        let (reporting, silent): (Vec<&MemberReadiness>, Vec<_>) =
+            ready.iter().partition(|row| row.reported_all_checks());
+        if largest_group(&reporting, are_proven_linked) >= majority(voters().count()) {
+            return;
+        }
+        self.data.extend(silent.into_iter().map(name_in));
+        let has_unproven_link =
+            |one: &MemberReadiness| ready.iter().any(|other| are_linked(one, other) && !are_proven_linked(one, other));
+        self.links.extend(ready.iter().copied().filter(|one| has_unproven_link(one)).map(name_in));
     }
-    Ok(verdict)
+
+    fn judge(self, yes: String, doubt: &str, unchecked: Unchecked<'_>) -> Result<String, String> {
+        let kinds = [
+            ("the files for the next start of", self.start),
+            ("damage and free space on", self.data),
+            ("large writes between", self.links),
+        ];
+        let kinds = kinds.into_iter().filter(|(_, names)| !names.is_empty());
+        let gaps: Vec<String> =
+            kinds.map(|(what, names)| format!("{what} {}", Vec::from_iter(names).join(", "))).collect();
+        let gaps = gaps.join("; ");
+        match unchecked {
+            _ if gaps.is_empty() => Ok(yes),
+            Unchecked::Allow => Ok(format!("{yes}; not checked: {gaps}")),
+            Unchecked::Refuse(next_step) => Err(format!(
+                "{doubt}. Not checked: {gaps}. Members of etcd and of Quorate up to 0.4.0 can't check this, and a slow disk or \
+                 link may need another attempt. {next_step}"
+            )),
+        }
+    }
 }
 
 /// Why the member would not work again after a restart, if a reason is known. For example, a member may work only over
@@ -149,9 +213,10 @@ fn is_voter(row: &MemberReadiness) -> bool {
     row.member.as_ref().is_some_and(|member| !member.is_learner)
 }
 
-fn are_known_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
-    let is_known = one.reported_links() || other.reported_links() || id_of(one) == id_of(other);
-    is_known && are_linked(one, other)
+/// Whether each has received the largest write from the other.
+fn are_proven_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
+    let is_proven = one.proven_links.contains(&id_of(other)) && other.proven_links.contains(&id_of(one));
+    id_of(one) == id_of(other) || (is_proven && are_linked(one, other))
 }
 
 fn are_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
@@ -178,6 +243,16 @@ fn name_in(row: &MemberReadiness) -> String {
 mod tests {
     use super::*;
 
+    const STRICT: Unchecked<'_> = Unchecked::Refuse("Ask.");
+
+    fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
+        super::can_stop(members, id, STRICT)
+    }
+
+    fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
+        super::can_restart_one_by_one(members, STRICT).map(drop)
+    }
+
     /// The voters m1, m2 and so on, and one learner.
     fn rows(voters: u64, down: &[u64], broken: &[(u64, u64)]) -> Vec<MemberReadiness> {
         let row = |id: u64| MemberReadiness {
@@ -186,6 +261,8 @@ mod tests {
             disconnected: broken.iter().filter(|(from, _)| *from == id).map(|(_, to)| *to).collect(),
             tells_links: true,
             tells_all: true,
+            has_parsed_start_files: true,
+            proven_links: (1..=voters + 1).filter(|to| !broken.contains(&(id, *to))).collect(),
             ..MemberReadiness::default()
         };
         (1..=voters + 1).map(row).collect()
@@ -265,13 +342,35 @@ mod tests {
     }
 
     #[test]
-    fn what_members_do_not_tell_is_named_and_does_not_block() {
+    fn what_was_not_checked_is_refused_unless_that_is_allowed() {
         let mut rows = rows(3, &[], &[]);
-        rows[1..].iter_mut().for_each(|row| (row.tells_links, row.tells_all) = (false, false));
-        let verdict = "m1 can stop: 2 other voters are ready, and a majority is 2; their connections with each other were \
-                       not checked; not checked on m2, m3: damage, free space, large packets, and what a start needs";
-        assert_eq!(can_stop(&rows, 1), Ok(verdict.to_owned()));
-        assert!(can_stop(&rows, 2).is_ok_and(|verdict| !verdict.contains("connections")));
+        rows[1] = MemberReadiness::new(rows[1].member.clone().unwrap(), Readiness::Ready);
+        let gaps = "damage and free space on m2; large writes between m2, m3";
+        let refusal = can_stop(&rows, 1).unwrap_err();
+        assert!(
+            refusal.starts_with(&format!("it is not certain that m1 can stop. Not checked: {gaps}. ")),
+            "{refusal}"
+        );
+        assert!(refusal.ends_with(" Ask."), "{refusal}");
+        let verdict = format!("m1 can stop: 2 other voters are ready, and a majority is 2; not checked: {gaps}");
+        assert_eq!(super::can_stop(&rows, 1, Unchecked::Allow), Ok(verdict));
+        assert!(can_stop(&rows, 2).unwrap_err().contains("Not checked: the files for the next start of m2. "));
+        assert!(
+            can_restart_one_by_one(&rows).is_err() && super::can_restart_one_by_one(&rows, Unchecked::Allow).is_ok()
+        );
+        rows[2].set_readiness(Readiness::NotReady("down"));
+        assert!(super::can_stop(&rows, 1, Unchecked::Allow).is_err());
+    }
+
+    #[test]
+    fn a_link_needs_a_proof_in_both_directions_unless_a_majority_can_do_without_it() {
+        let verdict = |voters| {
+            let mut rows = rows(voters, &[], &[]);
+            rows[1].proven_links.retain(|to| *to != 3);
+            can_stop(&rows, 1)
+        };
+        assert!(verdict(3).unwrap_err().contains("Not checked: large writes between m2, m3. "));
+        assert_eq!(verdict(5), Ok("m1 can stop: 4 other voters are ready, and a majority is 3".to_owned()));
     }
 
     #[test]

@@ -84,7 +84,8 @@ fn large_packets(cluster: &Cluster<'_>) -> Option<Finding> {
             .because(format!("Small requests get a response, but large ones don't: {}.", links.join(", ")))
             .so("Heartbeats pass, but one large value can stop all writes, or keep a member behind.")
             .remedy(
-                "Lower the MTU of these machines to that of the path, such as a tunnel, and let ICMP messages pass.",
+                "Lower the MTU of these machines to that of the path, such as a tunnel, and let ICMP messages pass. If a \
+                 firewall or a proxy stands between them, check its limits on size.",
             )
     })
 }

@@ -16,14 +16,19 @@ const FREE_BYTES_MIN: i64 = 64_000_000;
 pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
     let row = |member: &Member| {
         let facts = cluster.facts_of(member.id).filter(|facts| facts.detail() == Detail::All);
-        let is_broken = |link: &&LinkFacts| link.has_failed() || link.drops_large_packets;
-        let links = cluster.links().filter(|(from, _)| *from == member.id).map(|(_, link)| link);
+        let links_where = |holds: fn(&LinkFacts) -> bool| {
+            let links = cluster.links().filter(|(from, link)| *from == member.id && holds(link));
+            links.map(|(_, link)| link.to).collect()
+        };
         let reason = unready_reason(cluster, member.id);
         let readiness = reason.as_deref().map_or(Readiness::Ready, Readiness::NotReady);
         let obstacle = facts.and_then(|facts| start_obstacle(cluster, facts));
         let obstacle = obstacle.or_else(|| network_obstacle(cluster, member.id, readiness == Readiness::Ready));
         MemberReadiness {
-            disconnected: links.filter(is_broken).map(|link| link.to).collect(),
+            disconnected: links_where(|link| link.has_failed() || link.drops_large_packets),
+            lossy_links: links_where(|link| link.drops_large_packets),
+            proven_links: links_where(|link| link.carries_largest_write),
+            has_parsed_start_files: facts.is_some_and(|facts| facts.has_parsed_start_files),
             tells_links: facts.is_some(),
             start_obstacle: obstacle.unwrap_or_default(),
             tells_all: facts.is_some_and(|facts| facts.tells_next_start),

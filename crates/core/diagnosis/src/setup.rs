@@ -54,6 +54,10 @@ fn unusable_file(cluster: &Cluster<'_>, id: u64, file: &UnusableFile) -> Finding
         critical("file-unusable", title)
             .so("It stops when it must create the next file of its log or a snapshot, and will not start again.")
             .remedy("Don't restart the member. Correct the owner, the permissions or the mount of the directory now.")
+    } else if file.setting.starts_with("--listen-") {
+        warning("file-unusable", title)
+            .so("Its machine doesn't have this address, so it will not start again.")
+            .remedy("Give the machine that address, or correct the setting before the member restarts.")
     } else {
         warning("file-unusable", title).so("It goes on with what it has read, and will not start again.").remedy(
             "Don't restart the member. Put the file back, or correct its content, its permissions or its mount.",

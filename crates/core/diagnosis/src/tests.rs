@@ -1,3 +1,4 @@
+use autopilot::readiness::Unchecked;
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, StatusResponse};
 use proto::quoratepb::*;
 use proto::reports::member_facts::Detail;
@@ -9,6 +10,7 @@ mod causes;
 mod clients;
 mod setup;
 
+const STRICT: Unchecked<'_> = Unchecked::Refuse("");
 const DAY_MS: i64 = 86_400_000;
 
 /// Members 10, 11 and 12, which are called m0, m1 and m2. The first one leads.
@@ -18,13 +20,14 @@ fn healthy() -> ClusterFacts {
 
 fn healthy_with(ids: std::ops::Range<u64>) -> ClusterFacts {
     let member = |id: u64| Member { id, name: format!("m{}", id - 10), ..Member::default() };
-    let link = |to| LinkFacts { to, round_trip_us: 500, ..LinkFacts::default() };
+    let link = |to| LinkFacts { to, round_trip_us: 500, carries_largest_write: true, ..LinkFacts::default() };
     let store =
         StoreFacts { revision: 77, file_bytes: 100, used_bytes: 100, quota_bytes: 1000, ..StoreFacts::default() };
     let facts = |id| MemberFacts {
         id,
         detail: Detail::All as i32,
         tells_next_start: true,
+        has_parsed_start_files: true,
         version: "3.7.5".into(),
         quorate_version: "0.1.0".into(),
         leader: 10,
@@ -47,11 +50,41 @@ fn healthy_with(ids: std::ops::Range<u64>) -> ClusterFacts {
 }
 
 #[test]
-fn a_yes_names_an_earlier_release_as_not_checked() {
-    let mut cluster = healthy();
-    cluster.facts[1].tells_next_start = false;
-    let verdict = autopilot::readiness::can_stop(&crate::readiness(&cluster), 11).unwrap();
-    assert!(verdict.contains("not checked on m1"), "{verdict}");
+fn a_stop_is_refused_if_a_check_is_missing() {
+    let refusal = |change: fn(&mut ClusterFacts)| {
+        let mut cluster = healthy();
+        change(&mut cluster);
+        autopilot::readiness::can_stop(&crate::readiness(&cluster), 11, STRICT).unwrap_err()
+    };
+    assert!(refusal(|cluster| cluster.facts[1].has_parsed_start_files = false).contains("next start of m1."));
+    assert!(refusal(|cluster| cluster.facts[0].links[1].carries_largest_write = false).contains("between m0, m2."));
+}
+
+#[test]
+fn an_archive_that_lacks_writes_is_critical_for_everybody_who_asks() {
+    use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED};
+    let status = |writing, error: &str| {
+        Some(ArchiveStatusResponse { enabled: true, writing, error: error.into(), ..Default::default() })
+    };
+    for (error, title) in [
+        (ARCHIVE_LACKS_V2_KEYS, "The archive lacks the keys of the v2 API"),
+        (ARCHIVE_NOT_SHARED, "The members don't share the archive"),
+        (ARCHIVE_LEFT_BEHIND, "The archive fails"),
+    ] {
+        let titles = after(|cluster| {
+            cluster.facts[1].archive = status(true, error);
+            facts::remove_private(cluster);
+        });
+        assert_eq!(titles, [title]);
+    }
+    let fails_with_m1_cut_off = |of_m0| {
+        let titles = after(|cluster| {
+            (cluster.facts[1].leader, cluster.facts[1].archive) = (0, status(true, ARCHIVE_LEFT_BEHIND));
+            cluster.facts[0].archive = of_m0;
+        });
+        titles.iter().any(|title| title.contains("archive"))
+    };
+    assert_eq!([None, status(true, "")].map(fails_with_m1_cut_off), [true, false]);
 }
 
 #[test]
@@ -114,7 +147,7 @@ fn a_member_that_has_skipped_its_probes_is_no_part_of_the_margin() {
     let mut cluster = healthy();
     (cluster.facts[1].write, cluster.facts[1].read) = (None, None);
     assert_eq!(diagnose(&cluster).failures_tolerated, 0);
-    assert!(autopilot::readiness::can_stop(&crate::readiness(&cluster), 12).is_err());
+    assert!(autopilot::readiness::can_stop(&crate::readiness(&cluster), 12, STRICT).is_err());
 }
 
 #[test]
@@ -366,7 +399,7 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         let rows = crate::readiness(&cluster);
         (
             diagnose(&cluster).failures_tolerated,
-            [10, 11, 12].map(|id| autopilot::readiness::can_stop(&rows, id).is_ok()),
+            [10, 11, 12].map(|id| autopilot::readiness::can_stop(&rows, id, STRICT).is_ok()),
         )
     };
     assert_eq!(verdicts(|_| ()), (1, [true; 3]));

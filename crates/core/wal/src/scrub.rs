@@ -49,6 +49,13 @@ impl LogScrub {
         LogScrub { disk, dir, durable_index, segment: None, offset: 0, crc: 0, highest_index: 0, damage: Vec::new() }
     }
 
+    /// Leaves out the segments that a start from the snapshot at `index` does not read. Call it before the first step.
+    pub fn skip_to_snapshot(&mut self, index: u64) -> Result<(), WalError> {
+        let (all, _) = names::list(self.disk.as_ref(), &self.dir)?;
+        self.segment = names::from_index(&all, index).and_then(|needed| needed.first().copied());
+        Ok(())
+    }
+
     /// What the steps so far have found, oldest first.
     pub fn damage(&self) -> &[LogDamage] {
         &self.damage

@@ -2,8 +2,9 @@
 //! the leader can execute.
 
 mod leases;
+mod probing;
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, InvalidHeaderValue};
@@ -18,14 +19,12 @@ use state::Version;
 
 use crate::config::{Dialing, Identity};
 use crate::host::{HashKv, HashKvError, PromoteError};
-use crate::wire::{HttpClient, HttpError, HttpRequest, PeerUrl, headers, json, time};
+use crate::wire::{HttpClient, HttpError, HttpRequest, PeerUrl, headers, json};
 
 /// The largest accepted response. Member lists, and leases with their keys, are much smaller.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The longest quotation of a response in an error.
 const QUOTED_BYTES_MAX: usize = 512;
-/// Fills a packet even on a network with jumbo frames.
-const PADDING_BYTES: usize = 16 << 10;
 
 /// Sends requests to other members. Clones share their connections, which belong to the runtime of the first request.
 #[derive(Clone)]
@@ -139,21 +138,6 @@ impl PeerClient {
         let malformed = |reason| RequestError::Malformed { url: url.to_owned(), reason };
         let (server, cluster) = json::read_versions(response.body()).map_err(malformed)?;
         Ok(PeerVersions { server, cluster })
-    }
-
-    /// Returns the time by the clock of the member at `url`.
-    pub async fn time(&self, url: &str, timeout: Duration) -> Result<SystemTime, RequestError> {
-        let response = expect_ok(url, self.get(url, "/raft/probing", Bytes::new(), HeaderMap::new(), timeout).await?)?;
-        let health: serde_json::Value = serde_json::from_slice(response.body()).unwrap_or_default();
-        let malformed = || RequestError::Malformed { url: url.to_owned(), reason: quote(response.body()) };
-        health["Now"].as_str().and_then(time::parse).ok_or_else(malformed)
-    }
-
-    /// Succeeds if a request that fills several packets gets any response. The padding is a header, because a server may
-    /// respond before it has read a body. A member of Quorate sends it back.
-    pub async fn send_large(&self, url: &str, timeout: Duration) -> Result<(), RequestError> {
-        let headers = HeaderMap::from_iter([(headers::PADDING, header_value(url, &"x".repeat(PADDING_BYTES))?)]);
-        self.get(url, "/raft/probing", Bytes::new(), headers, timeout).await.map(drop)
     }
 
     /// Returns the encoded `MemberFacts` of the member at `url`. Members of etcd answer with the status 404.

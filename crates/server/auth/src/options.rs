@@ -42,28 +42,50 @@ impl TokenOptions {
 impl TokenKind {
     /// Parses the flag. Details of an error go to the log.
     pub fn parse(flag: &str) -> Result<TokenKind, TokenOptionsError> {
-        let (kind, options) = split(flag)?;
+        let (kind, options) = split(flag).map_err(|duplicate| {
+            let mut fields = vec![("option", flag.into())];
+            fields.extend(duplicate.map(|name| ("duplicate-parameter", name.into())));
+            logging::error("invalid token option", &fields);
+            Invalid
+        })?;
         match kind {
             "simple" => Ok(TokenKind::Simple),
             "" => Ok(TokenKind::Nothing),
-            "jwt" => jwt(&options).map(|jwt| TokenKind::Jwt(Arc::new(jwt))),
+            "jwt" => {
+                let wrong = |why: String| logging::error("problem loading JWT options", &[("error", why.into())]);
+                let jwt = jwt(&options, wrong)?;
+                let names = options.iter().map(|(name, _)| *name);
+                let unknown: Vec<String> =
+                    names.filter(|name| !JWT_OPTIONS.contains(name)).map(str::to_owned).collect();
+                if !unknown.is_empty() {
+                    logging::warn("unknown JWT options", &[("keys", unknown.into())]);
+                }
+                Ok(TokenKind::Jwt(Arc::new(jwt)))
+            }
             other => {
                 logging::warn("unknown token type", &[("type", other.into()), ("error", Invalid.to_string().into())]);
                 Err(Invalid)
             }
         }
     }
+
+    /// Whether [`TokenKind::parse`] would accept the flag and its key files. It logs nothing.
+    pub fn check(flag: &str) -> Result<(), TokenOptionsError> {
+        match split(flag).map_err(|_| Invalid)? {
+            ("simple" | "", _) => Ok(()),
+            ("jwt", options) => jwt(&options, drop).map(drop),
+            _ => Err(Invalid),
+        }
+    }
 }
 
-/// Parses the options of signed tokens, and logs each invalid one.
-fn jwt(options: &[Pair<'_>]) -> Result<Jwt, TokenOptionsError> {
+/// Parses the options of signed tokens. `explain` learns why one is invalid.
+fn jwt(options: &[Pair<'_>], explain: impl Fn(String)) -> Result<Jwt, TokenOptionsError> {
     let given = |name: &str| options.iter().find(|(known, value)| *known == name && !value.is_empty()).map(|(_, v)| *v);
     let wrong = |why: String| {
-        logging::error("problem loading JWT options", &[("error", why.into())]);
+        explain(why);
         Invalid
     };
-    let unknown: Vec<String> =
-        options.iter().filter(|(name, _)| !JWT_OPTIONS.contains(name)).map(|(name, _)| (*name).to_owned()).collect();
     let ttl = given("ttl").map_or(Ok(JWT_TTL_DEFAULT), parse_duration).map_err(wrong)?;
     let read = |path: &str| {
         std::fs::read(path).map_err(|why| {
@@ -78,27 +100,19 @@ fn jwt(options: &[Pair<'_>]) -> Result<Jwt, TokenOptionsError> {
         return Err(TokenOptionsError::Unsigned);
     }
     let method = Method::find(name).ok_or_else(|| wrong("auth: invalid auth signature method".to_owned()))?;
-    if !unknown.is_empty() {
-        logging::warn("unknown JWT options", &[("keys", unknown.into())]);
-    }
     Jwt::new(method, &KeyFiles { public, private }, ttl)
 }
 
-/// Splits the flag into the kind and its options. Duplicates are an error.
-fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), TokenOptionsError> {
+/// Splits the flag into the kind and its options. If an option occurs twice, the error has its name.
+fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), Option<&str>> {
     let mut parts = flag.split(',');
     let kind = parts.next().unwrap_or_default();
     let mut options: Vec<Pair<'_>> = Vec::new();
     for part in parts {
         let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));
-        let Some((name, value)) = pair else {
-            logging::error("invalid token option", &[("option", flag.into())]);
-            return Err(Invalid);
-        };
+        let Some((name, value)) = pair else { return Err(None) };
         if options.iter().any(|(known, _)| *known == name) {
-            let fields = [("option", flag.into()), ("duplicate-parameter", name.into())];
-            logging::error("invalid token option", &fields);
-            return Err(Invalid);
+            return Err(Some(name));
         }
         options.push((name, value));
     }

@@ -5,18 +5,24 @@ use crate::next_start::{Start, check_writable, unusable};
 use crate::peer_port;
 use config::{Config, Url};
 use disk::{Disk, RealDisk};
-use integrity_driver::IntegrityDriver;
+use integrity_driver::{IntegrityDriver, StartFault};
+use member::context::MemberContext;
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
 use sockets::security::{CertificateFile, Listeners};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tls::{Acceptor, Certificate};
 use wal::WalError;
 
 /// A member needs a few for its next log segment, snapshot and received database.
 const FREE_INODES_MIN: u64 = 16;
+/// How long a thorough look waits for the disk. Reading goes on afterwards, so that a later look finds its result.
+const THOROUGH_WAIT: Duration = Duration::from_secs(3);
+/// The log may be large, and everybody may ask for `/can-stop`. So a reading counts for this many times as long as it took.
+const READING_REUSE_FACTOR: u32 = 10;
 
 /// The certificates of a member, and the listeners that present them.
 pub struct Certificates {
@@ -28,6 +34,14 @@ pub struct Certificates {
 pub struct Files {
     inventory: Arc<Inventory>,
     found: Background<Found>,
+    reading: Arc<Background<Option<Reading>>>,
+}
+
+/// The outcome of reading the log and the snapshot file as a start would.
+#[derive(Clone)]
+struct Reading {
+    fault: Option<StartFault>,
+    stale_at: Instant,
 }
 
 struct Inventory {
@@ -41,6 +55,11 @@ struct Inventory {
 
 #[derive(Clone, Default)]
 pub struct Found {
+    /// When the look began. A disk that hangs leaves the result of an earlier one.
+    began: Option<Instant>,
+    /// Whether every file of the next start was parsed for this caller.
+    pub is_complete: bool,
+    has_untried_command: bool,
     pub certificates: Vec<CertificateFacts>,
     /// The free bytes and the path of the directory with the least free space.
     pub room: Option<(u64, String)>,
@@ -52,26 +71,69 @@ pub struct Found {
     /// What the configuration file says now, if there is one.
     pub forces_new_cluster: Option<bool>,
     pub peer_port_opening: Option<String>,
+    /// See [`crate::next_start::NextStart::changed_peer_tls`].
+    pub changed_peer_tls: Option<(PathBuf, tls::Settings)>,
 }
 
 impl Files {
-    pub fn new(config: &Config, certificates: Certificates, integrity: Arc<IntegrityDriver>) -> Files {
+    pub fn new(
+        config: &Config,
+        member: &MemberContext,
+        certificates: Certificates,
+        integrity: Arc<IntegrityDriver>,
+    ) -> Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
         let listen_peer_urls = config.listen_peer_urls.clone();
-        let inventory = Inventory { certificates, folders, start: Start::new(config), integrity, listen_peer_urls };
-        Files { inventory: Arc::new(inventory), found: Background::default() }
+        let start = Start::new(config, member.archive.clone());
+        let inventory = Inventory { certificates, folders, start, integrity, listen_peer_urls };
+        Files { inventory: Arc::new(inventory), found: Background::default(), reading: Arc::default() }
     }
 
     pub async fn look(&self) -> Found {
         let inventory = self.inventory.clone();
         self.found.refresh(move || inventory.look()).await
     }
+
+    /// Like [`Files::look`], but it also reads the log and the snapshot file, and waits longer for a slow disk.
+    pub async fn look_thoroughly(&self) -> Found {
+        let asked = Instant::now();
+        let look = async { while self.look().await.began < Some(asked) {} };
+        let both = async { tokio::join!(look, self.reading_for(asked)).1 };
+        let Ok(reading) = tokio::time::timeout(THOROUGH_WAIT, both).await else { return self.found.last() };
+        let mut found = self.found.last();
+        found.is_complete = !found.has_untried_command;
+        match reading.fault {
+            Some(StartFault::Log(damage)) => found.log_damage = Some(damage),
+            Some(StartFault::File { path, error }) => {
+                found.unusable.extend(unusable("the data directory", &path, Err(io::Error::other(error))));
+            }
+            None => {}
+        }
+        found
+    }
+
+    async fn reading_for(&self, asked: Instant) -> Reading {
+        let is_valid = move |reading: &Reading| asked <= reading.stale_at;
+        loop {
+            let (integrity, shared) = (self.inventory.integrity.clone(), self.reading.clone());
+            let read = move || {
+                let began = Instant::now();
+                let fault = integrity.read_start_files().err();
+                Reading { fault, stale_at: began + began.elapsed() * READING_REUSE_FACTOR }
+            };
+            let reading = self.reading.refresh(move || Some(shared.last().filter(is_valid).unwrap_or_else(read))).await;
+            if let Some(reading) = reading.filter(is_valid) {
+                return reading;
+            }
+        }
+    }
 }
 
 impl Inventory {
     fn look(&self) -> Found {
+        let began = Some(Instant::now());
         let paths = || self.folders.iter().map(|(_, path)| path);
         let folders = self.folders.iter().filter_map(|(setting, path)| unusable(setting, path, check_writable(path)));
         let next = self.start.next();
@@ -82,6 +144,10 @@ impl Inventory {
             self.certificates.facts_of(file).into_iter().filter(move |facts| is_needed || facts.error.is_empty())
         };
         Found {
+            began,
+            is_complete: false,
+            has_untried_command: next.has_untried_command,
+            changed_peer_tls: next.changed_peer_tls,
             certificates: self.certificates.files.iter().flat_map(facts_of).collect(),
             room: paths().filter_map(|path| Some((RealDisk.free_bytes(path)?, text_of(path)))).min(),
             path_without_inodes: paths().find(|path| lacks_inodes(path)).map(|path| text_of(path)),

@@ -39,11 +39,17 @@ use tokio::sync::watch;
 
 /// The log repeats its warning about `--force-new-cluster` after this time.
 const FORCED_WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+/// Raft puts this many bytes of small entries into one message.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+/// More than the headers around the entries of a message.
+const MESSAGE_OVERHEAD_BYTES: usize = 16 << 10;
 
 pub struct Doctor {
     member: Arc<MemberContext>,
     activity: Arc<Activity>,
     peers: links::Connections,
+    /// The size of raft's largest message.
+    message_bytes_max: usize,
     running: OnceLock<(Handle, MemberHandle)>,
     /// The origin of the times in `timeline`.
     started_at: Instant,
@@ -94,6 +100,9 @@ impl Doctor {
             member: member.clone(),
             activity: activity.clone(),
             peers: links::Connections::new(member.settings.dialing.clone()),
+            message_bytes_max: (config.max_request_bytes as usize)
+                .max(BATCH_BYTES_MAX)
+                .saturating_add(MESSAGE_OVERHEAD_BYTES),
             running: OnceLock::new(),
             started_at: Instant::now(),
             timeline: Mutex::new(Timeline::after(starts.episodes(now))),
@@ -107,7 +116,7 @@ impl Doctor {
             join_password: join_password::JoinPassword::new(config),
             latencies: latencies::Latencies::new(config, member),
             trend: trend::Trend::default(),
-            files: files::Files::new(config, certificates, integrity.clone()),
+            files: files::Files::new(config, member, certificates, integrity.clone()),
             history: history::History::default(),
             unchecked: unchecked::Unchecked::default(),
             links: Latest::default(),

@@ -11,6 +11,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::Attempt;
 use proto::reports::member_facts::Detail;
 use proto::reports::{LinkFacts, MemberFacts};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The number of round trips to measure. The fastest one counts, and one below [`QUICK`] ends the measurement early.
@@ -18,6 +19,11 @@ const ROUND_TRIPS: usize = 3;
 const QUICK: Duration = Duration::from_millis(5);
 /// A large request may take this many times as long as a small one.
 const LARGE_TIME_FACTOR: u32 = 4;
+/// The time for receiving as much as the largest write has. A link that is slower counts as not checked.
+const LARGEST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Everybody may ask for `/can-stop`, which must not keep a link full. So such a transfer counts for this many times as long
+/// as it took.
+const TRANSFER_REUSE_FACTOR: u32 = 4;
 /// Connections are replaced at this age. An old connection keeps working even if a new one would fail, for example
 /// after a certificate or name has changed.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
@@ -26,11 +32,14 @@ const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct Connections {
     dialing: Dialing,
     current: Mutex<(Instant, PeerClient)>,
+    /// By URL: until when the last transfer of the largest write counts, and whether it was complete.
+    transfers: Mutex<BTreeMap<String, (Instant, bool)>>,
 }
 
 impl Connections {
     pub fn new(dialing: Dialing) -> Connections {
-        Connections { current: Mutex::new((Instant::now(), PeerClient::new(dialing.clone()))), dialing }
+        let current = Mutex::new((Instant::now(), PeerClient::new(dialing.clone())));
+        Connections { current, dialing, transfers: Mutex::default() }
     }
 
     pub fn client(&self) -> PeerClient {
@@ -91,7 +100,7 @@ impl Doctor {
         select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(url, _others)| url)
     }
 
-    pub(crate) async fn link_to(&self, member: &Member) -> LinkFacts {
+    pub(crate) async fn link_to(&self, member: &Member, proof: WriteProof) -> LinkFacts {
         let failed = |error: String| LinkFacts { to: member.id, error, ..LinkFacts::default() };
         let url = match self.find(member).await {
             Ok(url) => url,
@@ -101,10 +110,48 @@ impl Doctor {
             }
             Err(error) => return failed(error.to_string()),
         };
-        match tokio::join!(self.measure(url), self.drops_large_packets(url)) {
-            (link, Ok(drops_large_packets)) => LinkFacts { to: member.id, drops_large_packets, ..link },
-            (_, Err(error)) => failed(error.to_string()),
+        let (link, drops_large_packets) = tokio::join!(self.measure(url), self.drops_large_packets(url));
+        let link = LinkFacts { to: member.id, ..link };
+        let checked = match drops_large_packets {
+            // Routine checks run at each scrape of the metrics, which is too often for that much data.
+            Ok(false) if proof != WriteProof::Recent => self.try_largest_write(url, link).await,
+            outcome => outcome.map(|drops_large_packets| LinkFacts { drops_large_packets, ..link }),
+        };
+        checked.unwrap_or_else(|error| failed(error.to_string()))
+    }
+
+    /// A firewall may cut a connection after any amount of data, so only the largest amount shows that every write passes.
+    /// Fails if a small request fails too.
+    async fn try_largest_write(&self, url: &str, link: LinkFacts) -> Result<LinkFacts, RequestError> {
+        let (peers, silence_max, began) = (self.peers.client(), 2 * self.timeout(), Instant::now());
+        self.peers.transfers.lock().retain(|_, (stale_at, _)| began < *stale_at);
+        if let Some(&(_, carries_largest_write)) = self.peers.transfers.lock().get(url) {
+            return Ok(LinkFacts { carries_largest_write, ..link });
         }
+        let received = peers.receive_padded(url, self.message_bytes_max, silence_max);
+        let Ok(carries_largest_write) =
+            tokio::time::timeout(LARGEST_WRITE_TIMEOUT, received).await.unwrap_or(Ok(false))
+        else {
+            return peers.time(url, silence_max).await.map(|_| LinkFacts { drops_large_packets: true, ..link });
+        };
+        let stale_at = began + began.elapsed() * TRANSFER_REUSE_FACTOR;
+        self.peers.transfers.lock().insert(url.to_owned(), (stale_at, carries_largest_write));
+        Ok(LinkFacts { carries_largest_write, ..link })
+    }
+
+    /// Why the member could not connect to the others after a start with these TLS settings. Members that it can't reach
+    /// with the present settings prove nothing.
+    pub(crate) async fn refusal_of(&self, next: &tls::Settings, members: &[Member]) -> Option<String> {
+        // Files that can't be loaded are reported by their paths.
+        let connector = tls::Connector::new(next, &[]).ok()?;
+        let peers = PeerClient::new(Dialing { connector: Some(connector), ..self.peers.dialing.clone() });
+        let refusal_by = async |member: &Member| {
+            let url = self.find(member).await.ok()?;
+            peers.members(url, 2 * self.timeout()).await.err()
+        };
+        let others = members.iter().filter(|member| member.id != self.member.identity.member_id);
+        let refusal = join_all(Vec::from_iter(others.map(refusal_by))).await.into_iter().flatten().next()?;
+        Some(format!("with its TLS settings for peers, a connection fails: {refusal}"))
     }
 
     /// See [`MemberFacts::moved_to`]. The flag alone proves nothing, since it may be outdated after a `member update`.
@@ -120,8 +167,9 @@ impl Doctor {
         if answers_there { self.peer_urls.clone() } else { Vec::new() }
     }
 
-    /// Only a response to a large request shows that they pass. A busy member may be late once, and a slow link always. So
-    /// a second large request gets several times as long as a small one beside it takes. Fails if the small one fails too.
+    /// Only the member's response to a large request shows that they pass. A busy member may be late once, and a slow link
+    /// always. So a second large request gets several times as long as a small one beside it takes. Fails if the small one
+    /// fails too.
     async fn drops_large_packets(&self, url: &str) -> Result<bool, RequestError> {
         let (peers, timeout) = (self.peers.client(), self.timeout());
         if peers.send_large(url, timeout).await.is_ok() {
@@ -185,7 +233,9 @@ impl Doctor {
         let url = self.find(member).await.ok()?;
         let (mut detail, mut is_of_other_member) = (Detail::Nothing, false);
         // The other member may wait for its own links that long.
-        let error = match self.peers.client().facts(url, proof, self.timeout() * 5 / 2).await.map(MemberFacts::decode) {
+        let timeout =
+            self.timeout() * 5 / 2 + if proof == WriteProof::Recent { Duration::ZERO } else { LARGEST_WRITE_TIMEOUT };
+        let error = match self.peers.client().facts(url, proof, timeout).await.map(MemberFacts::decode) {
             Ok(Ok(facts)) if facts.id == member.id => return Some(Reply { facts, is_of_other_member }),
             Ok(Ok(facts)) => {
                 (detail, is_of_other_member) = (Detail::Version, true);

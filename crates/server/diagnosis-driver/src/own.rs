@@ -1,11 +1,14 @@
 //! The facts of this member.
 
 use crate::Doctor;
+use crate::files::Found;
+use crate::next_start::unusable;
 use crate::trend::Sample;
 use diagnosis::timeline::millis;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use peer::WriteProof;
+use proto::etcdserverpb::Member;
 use proto::quoratepb::{DiskFacts, StoreFacts};
 use proto::reports::episode::Kind;
 use proto::reports::member_facts::Detail;
@@ -28,7 +31,7 @@ impl Doctor {
             self.peers.renew();
         }
         let others = member.published.reader.view().members().to_proto();
-        let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other)));
+        let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other, proof)));
         let latest = if proof == WriteProof::Recent { &self.links } else { &self.fresh_links };
         let links = latest.get(LINKS_AGE_MAX, links).shared();
         // Without a link to a majority, a probe would only time out, and the links already show the cause.
@@ -45,8 +48,14 @@ impl Doctor {
             }
         };
         let (moved_to, has_stale_password) = (self.moved_to(&others), self.join_password.is_stale(member));
-        let (links, files, store, probes, moved_to, has_stale_password) =
-            tokio::join!(links.clone(), self.files.look(), self.store(), probes, moved_to, has_stale_password);
+        let (links, files, store, probes, moved_to, has_stale_password) = tokio::join!(
+            links.clone(),
+            self.files_for(proof, &others),
+            self.store(),
+            probes,
+            moved_to,
+            has_stale_password
+        );
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
         let (node, view) = (member.published.status.get(), member.published.reader.view());
@@ -109,10 +118,25 @@ impl Doctor {
             write_latency,
             read_latency,
             tells_next_start: true,
+            has_parsed_start_files: files.is_complete,
             peer_port_opening: files.peer_port_opening.unwrap_or_default(),
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts { digests: Vec::new(), compaction_hashes: Vec::new(), ..integrity }),
         }
+    }
+
+    /// A caller that is about to act waits for a thorough look.
+    async fn files_for(&self, proof: WriteProof, members: &[Member]) -> Found {
+        if proof == WriteProof::Recent {
+            return self.files.look().await;
+        }
+        let mut found = self.files.look_thoroughly().await;
+        if let Some((file, settings)) = found.changed_peer_tls.take()
+            && let Some(refusal) = self.refusal_of(&settings, members).await
+        {
+            found.unusable.extend(unusable("--config-file", &file, Err(std::io::Error::other(refusal))));
+        }
+        found
     }
 
     async fn store(&self) -> StoreFacts {

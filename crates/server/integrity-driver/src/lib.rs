@@ -15,12 +15,13 @@ mod repair;
 mod rounds;
 mod scrub;
 mod snapshot_gate;
+mod start_files;
 mod survey;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,8 @@ use nonpoison::Mutex;
 use proto::reports::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::{MemberDir, WalError};
+
+pub use start_files::StartFault;
 
 /// The longest wait for the applier. It may be busy with a large entry, or wait for a disk that hangs.
 const APPLIER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -50,6 +53,8 @@ pub struct IntegrityDriver {
     /// `scrubbed_ms_ago` and `paused` are computed on demand.
     facts: Mutex<IntegrityFacts>,
     scrubbed_at: Mutex<Option<Instant>>,
+    /// Set by whoever has found damage that only a scrub mends.
+    is_scrub_wanted: AtomicBool,
     /// When each member has last said that it can't open its database.
     unopened: Mutex<BTreeMap<u64, Instant>>,
     is_paused: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
@@ -88,6 +93,7 @@ impl IntegrityDriver {
             peers: survey::Peers::new(member.settings.dialing.clone(), member.identity.cluster_id, facts.id, config),
             facts: Mutex::new(facts),
             scrubbed_at: Mutex::default(),
+            is_scrub_wanted: AtomicBool::new(false),
             unopened: Mutex::default(),
             is_paused: OnceLock::new(),
             directory: directory::DirectoryWatch::new(&dir),

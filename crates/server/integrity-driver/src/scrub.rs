@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use disk::RealDisk;
@@ -10,7 +11,7 @@ use node::Event;
 use telemetry::logging;
 use tokio::sync::mpsc;
 use wal::aside::{Kept, Reason};
-use wal::{LogDamage, LogScrub, SnapFiles, WalError};
+use wal::{LogDamage, SnapFiles, WalError};
 
 use crate::IntegrityDriver;
 use crate::directory::Missing;
@@ -67,7 +68,7 @@ fn scrub_pause_failpoint() -> Result<(), String> {
 
 impl Scrub<'_> {
     /// The pause between two scrubs. A repair ends it, since the new database is on a disk that has just failed. So does
-    /// the loss of a segment that a start needs.
+    /// damage in a file that a start needs.
     fn rest(&mut self, length: Duration) -> Result<(), Ended> {
         let end = Instant::now() + length;
         let repairs = self.driver.repairs();
@@ -75,7 +76,9 @@ impl Scrub<'_> {
             self.pause(end.saturating_duration_since(Instant::now()).min(PAUSE_SLICE))?;
             let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
             self.driver.facts.lock().repairs_in_last_day = repairs_in_last_day;
-            let has_new_damage = self.is_log_sound && self.driver.needed_segments().is_err_and(|it| it.is_damage());
+            let is_wanted = self.driver.is_scrub_wanted.swap(false, Ordering::Relaxed);
+            let has_new_damage =
+                self.is_log_sound && (is_wanted || self.driver.needed_segments().is_err_and(|it| it.is_damage()));
             if scrub_pause_failpoint().is_err()
                 || Instant::now() >= end
                 || repairs != self.driver.repairs()
@@ -123,11 +126,10 @@ impl Scrub<'_> {
     }
 
     fn read_log(&mut self) -> Result<Option<Renewal>, Ended> {
-        let IntegrityDriver { member, dir, facts, .. } = self.driver;
+        let IntegrityDriver { member, facts, .. } = self.driver;
         facts.lock().scrub_percent = 0;
         let status = member.published.status.get();
-        let durable_index = if status.unsynced_bytes == 0 { status.applied.min(status.last_index) } else { 0 };
-        let mut log = LogScrub::new(Arc::new(RealDisk), dir.wal().to_owned(), durable_index);
+        let mut log = self.driver.log_scrub(&status);
         loop {
             match self.step(|_| log.step(STEP_BYTES))? {
                 // A busy member writes faster than this reads, so later entries are left to the next scrub.

@@ -8,7 +8,8 @@ use proto::reports::{MemberReadiness, ReadinessResponse};
 
 /// Whether no other member can know more.
 pub fn is_complete(view: &ReadinessResponse) -> bool {
-    is_informed(view) && view.members.iter().all(|row| row.is_ready() || row.reported_all_checks())
+    own_row(view).is_some_and(|own| own.has_parsed_start_files)
+        && view.members.iter().all(|row| row.is_ready() || row.reported_all_checks())
 }
 
 /// Combines the views. An informed view calls a member ready only on evidence, so the view with the most ready members
@@ -17,7 +18,8 @@ pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessR
     let others: Vec<ReadinessResponse> = others.filter(is_informed).collect();
     let worth = |view: &&ReadinessResponse| {
         let count = |is_counted: fn(&&MemberReadiness) -> bool| view.members.iter().filter(is_counted).count();
-        (is_informed(view), count(|row| row.is_ready()), count(|row| row.reported_all_checks()))
+        let checks = (count(|row| row.reported_all_checks()), count(|row| row.has_parsed_start_files));
+        (is_informed(view), count(|row| row.is_ready()), checks)
     };
     let views = || others.iter().chain([&first]);
     let mut rows = views().max_by_key(worth).unwrap_or(&first).members.clone();
@@ -55,6 +57,7 @@ mod tests {
             member: Some(Member { id, ..Member::default() }),
             error: if silent.contains(&id) { "silent" } else { "" }.to_owned(),
             tells_all: !silent.contains(&id),
+            has_parsed_start_files: !silent.contains(&id),
             ..MemberReadiness::default()
         };
         let header = Some(ResponseHeader { member_id, ..ResponseHeader::default() });
@@ -77,5 +80,13 @@ mod tests {
         earlier.members.iter_mut().for_each(|row| row.tells_all = false);
         assert_eq!([&earlier, &view(1, &[])].map(is_complete), [false, true]);
         assert_eq!(combine(earlier, [view(2, &[3])].into_iter()), view(2, &[3]).members);
+    }
+
+    #[test]
+    fn a_view_with_the_proofs_beats_one_of_a_release_that_drops_them() {
+        let mut earlier = view(1, &[]);
+        earlier.members.iter_mut().for_each(|row| row.has_parsed_start_files = false);
+        assert!(!is_complete(&earlier));
+        assert_eq!(combine(earlier, [view(2, &[])].into_iter()), view(2, &[]).members);
     }
 }

@@ -240,6 +240,9 @@ pub struct MemberFacts {
     /// Why its peer port would accept the certificate of a client. Empty if it would not, or if clients have none.
     #[prost(string, tag = "43")]
     pub peer_port_opening: ::prost::alloc::string::String,
+    /// Whether it has just parsed every file that its next start would read. It does so only for a check of readiness.
+    #[prost(bool, tag = "45")]
+    pub has_parsed_start_files: bool,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -299,6 +302,9 @@ pub struct LinkFacts {
     /// Whether raft's messages still pass, although a new connection has failed.
     #[prost(bool, tag = "7")]
     pub has_old_connection: bool,
+    /// Whether the other member has just sent as much data as the largest write has. Only a check of readiness tries that.
+    #[prost(bool, tag = "8")]
+    pub carries_largest_write: bool,
 }
 /// Nested message and enum types in `LinkFacts`.
 pub mod link_facts {
@@ -412,6 +418,15 @@ pub struct MemberReadiness {
     /// Whether the member has reported on its data, its free space, large packets, and what its next start needs.
     #[prost(bool, tag = "6")]
     pub tells_all: bool,
+    /// As in MemberFacts.
+    #[prost(bool, tag = "7")]
+    pub has_parsed_start_files: bool,
+    /// The members from which it has just received as much data as the largest write has.
+    #[prost(uint64, repeated, tag = "8")]
+    pub proven_links: ::prost::alloc::vec::Vec<u64>,
+    /// Those of `disconnected` with which it can exchange only small messages.
+    #[prost(uint64, repeated, tag = "9")]
+    pub lossy_links: ::prost::alloc::vec::Vec<u64>,
 }
 /// What members tell each other for the autopilot.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -19,7 +19,7 @@ use super::body::{self, BodyError};
 use super::raft::with_cluster_id;
 use super::response::{self, Response};
 use crate::host::{HashKvError, LeaseError, PromoteError};
-use crate::wire::{headers, json, renewals, time};
+use crate::wire::{headers, json, padding, renewals, time};
 
 /// The largest request body.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -27,13 +27,17 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 /// waits for its revocation, and must not delay the rest.
 const FIRST_RENEWAL_WAIT: Duration = Duration::from_secs(1);
 const OTHER_RENEWALS_WAIT: Duration = Duration::from_millis(200);
+const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 const PROTOBUF: &str = "application/protobuf";
 
 /// `/raft/probing`
 pub(super) fn probing(request: &HeaderMap) -> Response {
     let body = format!("{{\"OK\":true,\"Now\":\"{}\"}}\n", time::format(SystemTime::now()));
-    let response = response::ok("text/plain; charset=utf-8", body.into());
+    let response = match padding::response_chunks(request) {
+        Some(padding) => response::chunks(TEXT, [body.into()].into_iter().chain(padding)),
+        None => response::ok(TEXT, body.into()),
+    };
     match request.get(headers::PADDING) {
         Some(padding) => response::with_header(response, headers::PADDING, padding.clone()),
         None => response,

@@ -5,8 +5,9 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use http::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderName, StatusCode};
+use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Empty, Full};
+use http_body_util::{BodyExt, Empty, Full, StreamBody};
 
 use crate::peer::StreamWriter;
 
@@ -42,6 +43,13 @@ pub(super) fn ok(content_type: &'static str, body: Bytes) -> Response {
         CONTENT_TYPE,
         HeaderValue::from_static(content_type),
     )
+}
+
+/// Like [`ok`], for a body that need not be in memory as a whole.
+pub(super) fn chunks(content_type: &'static str, chunks: impl Iterator<Item = Bytes> + Send + 'static) -> Response {
+    let frames = futures_util::stream::iter(chunks.map(|chunk| Ok(Frame::data(chunk))));
+    let response = with_body(StatusCode::OK, StreamBody::new(frames).boxed_unsync());
+    with_header(response, CONTENT_TYPE, HeaderValue::from_static(content_type))
 }
 
 /// A response whose body is an open stream.

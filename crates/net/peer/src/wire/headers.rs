@@ -21,7 +21,7 @@ pub(crate) const SHORTCUTS: HeaderName = HeaderName::from_static("x-quorate-shor
 /// Not part of etcd's protocol. A request for a stream has the value 1 if its sender is [`Program::Current`]. Other
 /// requests to `/raft`, and the response that opens a stream, may have it too.
 pub(crate) const BOUND_PROPOSALS: HeaderName = HeaderName::from_static("x-quorate-bound-proposals");
-/// Only makes a probe and its response large.
+/// Releases up to 0.4.0 make a probe large with this header, and expect it back.
 pub(crate) const PADDING: HeaderName = HeaderName::from_static("x-quorate-padding");
 /// The version of senders that don't report one.
 const DEFAULT_VERSION: Version = Version::new(2, 0);

@@ -4,6 +4,7 @@ mod connection;
 pub(crate) mod headers;
 mod http_client;
 pub(crate) mod json;
+pub(crate) mod padding;
 pub(crate) mod pieces;
 pub(crate) mod renewals;
 pub(crate) mod time;

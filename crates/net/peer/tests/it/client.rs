@@ -155,3 +155,42 @@ fn unreachable_urls_are_errors() {
     assert!(matches!(failure("nonsense"), RequestError::BadUrl(_)));
     assert!(matches!(failure(&refusing.replace("http", "https")), RequestError::Unreachable { .. }));
 }
+
+/// The URL of a server that reads the head of each request, sends `response`, and closes the connection.
+async fn answering_with(response: String) -> String {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        loop {
+            let (mut stream, mut head) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+            while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+            assert!(head.len() > 9000 && head.len() < 15_000 && head.lines().all(|line| line.len() < 8000));
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+    url
+}
+
+#[test]
+fn only_the_whole_response_of_a_member_passes_a_probe() {
+    const BYTES: usize = 100_000;
+    let peer = TestPeer::start(1);
+    block_on(async {
+        let outcomes = async |url: &str| {
+            (fetcher().send_large(url, TIMEOUT).await.is_ok(), fetcher().receive_padded(url, BYTES, TIMEOUT).await.ok())
+        };
+        assert_eq!(outcomes(&peer.url).await, (true, Some(true)));
+        let of_etcd = "{\"OK\":true,\"Now\":\"2026-03-01T14:32:19.593907Z\"}\n";
+        for (status, body, expected) in [
+            (200, of_etcd.to_owned(), (true, Some(false))),
+            (200, of_etcd.to_owned() + &" ".repeat(BYTES / 2), (true, None)),
+            (200, "x".repeat(2 * BYTES), (false, None)),
+            (400, "Request Header Or Cookie Too Large".to_owned(), (false, None)),
+            (502, "Bad Gateway".to_owned(), (false, None)),
+        ] {
+            let url = answering_with(format!("HTTP/1.1 {status} X\r\nConnection: close\r\n\r\n{body}")).await;
+            assert_eq!(outcomes(&url).await, expected, "{status}, {} bytes", body.len());
+        }
+    });
+}

@@ -2,6 +2,7 @@
 
 use crate::join::other_clusters::identity_of;
 use activity::Activity;
+use autopilot::readiness::Unchecked;
 use diagnosis_driver::Doctor;
 use grpc::leader::UnreachableLeader;
 use member::failure::Failure;
@@ -76,7 +77,9 @@ impl Status for MemberStatus {
             let Some(members) = self.doctor.readiness().await else {
                 return StopAdvice { is_safe: false, reason: ClientError::Stopped.to_string() };
             };
-            let outcome = autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id);
+            let unchecked =
+                Unchecked::Refuse("To go on without these checks, ask `etcdctl member can-stop --allow-unchecked`");
+            let outcome = autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id, unchecked);
             StopAdvice { is_safe: outcome.is_ok(), reason: outcome.unwrap_or_else(|reason| reason) }
         })
     }

@@ -3,27 +3,25 @@
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, print};
+use cli::{Command, Invocation, TypedFlag, print};
 use ctl_common::archive::wants_json;
 use serde_json::json;
 
-use super::members::{Cluster, Halt, find, persist};
+use super::members::{ALLOW_UNCHECKED, Cluster, Halt, find, persist, unchecked};
 use crate::context;
 
-cli::flags! {
-    FLAGS:
-    WAIT: Duration = "wait", "0s", "wait up to this long for the answer to be yes";
-}
+const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "0s", "wait up to this long for the answer to be yes");
 
 pub const COMMAND: Command = Command {
     name: "can-stop",
     args_usage: "<name or ID>",
     short: "Says whether the cluster keeps its majority if a member stops",
     long: "Says whether the cluster keeps its majority if a member stops.\n\n\
-           The exit code is 0 only if it does, and nothing is known that keeps the member from starting again.\n\
+           The exit code is 0 only if it does, and the member can use the files for its next start. What could not be\n\
+           checked counts against the stop, unless you give --allow-unchecked.\n\
            The command does not lock anything, so stop one member at a time.",
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
-    flags: FLAGS,
+    flags: &[WAIT.flag, ALLOW_UNCHECKED.flag],
     run: Some(run),
     generation: 1,
     ..Command::DEFAULT
@@ -39,7 +37,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let verdict = persist(deadline, async || {
             let rows = cluster.readiness().await?;
             let member = find(rows.iter().filter_map(|row| row.member.as_ref()), &invocation.text(0))?;
-            match autopilot::readiness::can_stop(&rows, member.id) {
+            match autopilot::readiness::can_stop(&rows, member.id, unchecked(invocation)) {
                 Err(reason) if Instant::now() < deadline => Err(Halt::Wait(reason)),
                 verdict => Ok(verdict),
             }

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use autopilot::readiness::Unchecked;
 use autopilot::{name_of, readiness};
 use cli::exit::Exit;
-use cli::{TypedFlag, print};
+use cli::{Invocation, TypedFlag, print};
 use client::{Client, Code, Error, methods};
 use ctl_common::views;
 use futures_util::future::join_all;
@@ -20,9 +21,11 @@ use crate::context::Context;
 use crate::doctor::{Metrics, metrics_page};
 
 pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "timeout for the whole replacement");
+pub const ALLOW_UNCHECKED: TypedFlag<bool> =
+    TypedFlag::new("allow-unchecked", "false", "say yes although some checks are impossible, as with members of etcd");
 const PAUSE: Duration = Duration::from_millis(500);
 /// A member answers only after it has given up on those that hang, which takes longer than the default command timeout.
-const READINESS_TIMEOUT_MIN: Duration = Duration::from_secs(15);
+const READINESS_TIMEOUT_MIN: Duration = Duration::from_secs(20);
 
 /// Why an attempt has not reached its goal.
 pub enum Halt {
@@ -64,6 +67,14 @@ pub async fn persist<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Res
             }
         }
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// What [`ALLOW_UNCHECKED`] says.
+pub fn unchecked(invocation: &Invocation) -> Unchecked<'static> {
+    match invocation.flags.get(ALLOW_UNCHECKED) {
+        true => Unchecked::Allow,
+        false => Unchecked::Refuse("Nothing else is against it. To go on without these checks, add --allow-unchecked"),
     }
 }
 
@@ -190,7 +201,7 @@ impl<'a> Cluster<'a> {
     async fn add_links(&self, row: &mut MemberReadiness, ids: &[u64]) {
         let Some(member) = &row.member else { return };
         for url in &member.client_urls {
-            // Without the page, the verdict says that the connections were not checked.
+            // Without the page, a broken connection stays unknown, and the verdict counts it as not checked.
             let page = metrics_page(self.ctx, url).await.unwrap_or_default();
             let metrics = Metrics(&page);
             if metrics.member_id() == Some(member.id) {

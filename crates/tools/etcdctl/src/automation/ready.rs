@@ -5,7 +5,7 @@ use cli::{Command, Invocation, print};
 use ctl_common::archive::wants_json;
 use serde_json::json;
 
-use super::members::Cluster;
+use super::members::{ALLOW_UNCHECKED, Cluster, unchecked};
 use super::settings::leader_status;
 use crate::context;
 
@@ -16,6 +16,7 @@ pub const COMMAND: Command = Command {
            The exit code is 0 only if each voter takes a write now, and they can be restarted in turn. Unlike `endpoint health`,\n\
            the command also passes during a NOSPACE alarm, and if the cluster has a learner.",
     example: "  @NAME@ member ready && ./restart-one-by-one",
+    flags: &[ALLOW_UNCHECKED.flag],
     generation: 2,
     run: Some(run),
     ..Command::DEFAULT
@@ -29,7 +30,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let is_json = wants_json(ctx.printer.format)?;
         let cluster = Cluster::new(ctx)?;
         let rows = cluster.readiness().await?;
-        let mut failures = Vec::from_iter(autopilot::readiness::can_restart_one_by_one(&rows).err());
+        let verdict = autopilot::readiness::can_restart_one_by_one(&rows, unchecked(invocation));
+        let mut failures = Vec::from_iter(verdict.clone().err());
         let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
         let size = leader_status(&cluster.timed()).await.size as usize;
         // A voter that is missing altogether is in no row. It matters if the others can't do without one more.
@@ -37,7 +39,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             failures.push(format!("the size is {size}, but the voters are only {voters}"));
         }
         let is_ready = failures.is_empty();
-        let reason = if is_ready { "All voters are ready".to_owned() } else { failures.join("; ") };
+        let reason = verdict.ok().filter(|_| is_ready).unwrap_or_else(|| failures.join("; "));
         if is_json {
             print(&format!("{}\n", json!({"ready": is_ready, "reason": reason})))?;
         } else if is_ready {

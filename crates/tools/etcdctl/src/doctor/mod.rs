@@ -3,6 +3,7 @@
 mod bundle;
 mod endpoint;
 mod etcd_metrics;
+mod largest_write;
 mod survey;
 mod text;
 mod trials;

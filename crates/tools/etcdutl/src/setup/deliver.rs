@@ -368,8 +368,12 @@ fn can_stop(rows: &[MemberReadiness], name: &str) -> Result<(), String> {
     let member = row_of(rows, name).and_then(|row| row.member.as_ref());
     let id = member.ok_or("it is not in the cluster's list of members")?.id;
     let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
-    autopilot::readiness::can_stop(rows, id).map(drop).map_err(|why| match voters {
-        ..3 => format!("{why}. If you accept an outage, run 'systemctl restart etcd' there"),
-        _ => why,
-    })
+    let next_step = "Upgrade the members first, or run 'systemctl restart etcd' there when \
+                     'etcdctl member can-stop --allow-unchecked' agrees";
+    autopilot::readiness::can_stop(rows, id, autopilot::readiness::Unchecked::Refuse(next_step)).map(drop).map_err(
+        |why| match voters {
+            ..3 => format!("{why}. If you accept an outage, run 'systemctl restart etcd' there"),
+            _ => why,
+        },
+    )
 }

@@ -1,0 +1,58 @@
+//! A member isn't called restartable if its next start would refuse one of its files.
+
+use crate::common::{Server, etcdctl, until};
+use std::fs;
+use std::os::unix::fs::FileExt;
+use testkit::TempDir;
+
+/// Whether `member ready` agrees, once it has checked everything.
+async fn verdict(server: &Server) -> Result<String, String> {
+    let is_final = |verdict: &Result<String, String>| !verdict.as_ref().is_err_and(|why| !why.contains("cannot stop"));
+    until("a verdict", async || Some(etcdctl(server.port, &["member", "ready"])).filter(is_final)).await
+}
+
+#[tokio::test]
+async fn the_contents_of_key_files_are_parsed() {
+    let scratch = TempDir::new("next-start-keys");
+    let path = |name: &str| scratch.path().join(name);
+    fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/crates/server/auth/tests/keys/rsa.pem"), path("jwt"))
+        .expect("copied");
+    fs::write(path("key"), "11".repeat(32)).expect("written");
+    let flags = [
+        format!("--auth-token=jwt,sign-method=RS256,priv-key={}", path("jwt").display()),
+        format!("--archive-to={}", path("archive").display()),
+        format!("--archive-key-file={}", path("key").display()),
+    ];
+    let server = Server::start(&path("data"), &flags.each_ref().map(String::as_str)).await;
+    for (name, content) in [("jwt", "no key"), ("key", "no key"), ("key", &"22".repeat(32))] {
+        assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
+        let sound = fs::read(path(name)).expect("read");
+        fs::write(path(name), content).expect("written");
+        let refusal = verdict(&server).await.expect_err(name);
+        assert!(refusal.contains(&format!("cannot use {}", path(name).display())), "{refusal}");
+        fs::write(path(name), sound).expect("written");
+    }
+}
+
+#[tokio::test]
+async fn damage_in_the_middle_of_the_log_is_found_before_the_scrub_comes() {
+    let scratch = TempDir::new("next-start-log");
+    let data = scratch.path().join("data");
+    let server = Server::start(&data, &[]).await;
+    server.writes("scrubbed the data directory").await;
+    for value in ["needle", "later"] {
+        etcdctl(server.port, &["put", "k", value]).expect("a write");
+    }
+    let segment = data.join("member/wal/0000000000000000-0000000000000000.wal");
+    let file = fs::File::options().read(true).write(true).open(segment).expect("a segment");
+    let mut beginning = vec![0; 1 << 16];
+    file.read_exact_at(&mut beginning, 0).expect("read");
+    let offset = beginning.windows(6).position(|bytes| bytes == b"needle").expect("the entry");
+    file.write_all_at(b"broken", offset as u64).expect("written");
+    let refusal = until("a refusal", async || verdict(&server).await.err()).await;
+    assert!(refusal.contains("its log is damaged"), "{refusal}");
+    until("the member has mended its log", async || verdict(&server).await.ok()).await;
+    server.stop();
+    let server = Server::start(&data, &[]).await;
+    assert_eq!(etcdctl(server.port, &["get", "k"]), Ok("k\nlater\n".to_owned()));
+}
