@@ -31,6 +31,7 @@ mod traces;
 mod unread;
 mod usage;
 mod version;
+mod watches;
 mod wire;
 
 use std::path::Path;

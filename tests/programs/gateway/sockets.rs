@@ -85,6 +85,26 @@ fn a_watch_over_a_socket() {
 }
 
 #[test]
+fn each_revision_is_a_line_and_a_message_of_its_own() {
+    const WATCH: &str = r#"{"create_request":{"key":"YQ=="}}"#;
+    let server = server(&[]);
+    let (mut socket, (_, mut lines)) =
+        (Socket::open(&server, "/v3/watch", &[]), post(&server, "/v3/watch", &[], WATCH));
+    socket.send(WATCH);
+    let mut both = || [socket.receive().expect("a message"), next(&mut lines)];
+    assert_eq!(both().map(|response| response["result"]["created"] == true), [true; 2]);
+    std::thread::scope(|scope| {
+        for _ in 0..20 {
+            scope.spawn(|| (0..5).for_each(|_| assert_eq!(call(&server, "/v3/kv/put", r#"{"key":"YQ=="}"#).0, 200)));
+        }
+    });
+    for revision in 2..102 {
+        let first_events = both().map(|response| response["result"]["events"][0]["kv"]["mod_revision"].clone());
+        assert_eq!(first_events, [json!(revision.to_string()), json!(revision.to_string())]);
+    }
+}
+
+#[test]
 fn a_large_response_is_one_message() {
     let (server, large) = (server(&[]), "QUJD".repeat(100_000));
     assert_eq!(call(&server, "/v3/kv/put", &format!(r#"{{"key":"YQ==","value":"{large}"}}"#)).0, 200);

@@ -133,7 +133,10 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, steps: &
     for effect in output.effects.drain(..) {
         take_effect(&effect, links);
     }
-    links.guard.settle(&links.reader.view());
+    let view = links.reader.view();
+    links.guard.settle(&view);
+    links.watchers.note_compaction(view.kv());
+    drop(view);
     if let Some(archive) = links.archive.as_ref().filter(|_| !output.driver.is_empty()) {
         archive.note(&links.reader.view());
     }

@@ -217,6 +217,7 @@ impl Store {
         let Some(mut sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let (revision, mark) = (sweep.compaction.revision, self.image.compact_revision);
         assert!(revision <= mark, "the sweep up to {revision} would delete what readers see from {mark} on");
+        self.image.swept_revision = self.image.swept_revision.max(revision);
         sweep.hash.take_if(|_| self.sweeper.skips_hashes);
         let budget = Budget { records: budget.max(SLICE_RECORDS_MIN), bytes: bytes_max };
         sweep.stage = match &sweep.stage {

@@ -55,6 +55,7 @@ impl Store {
             index: loaded.index,
             revision,
             compact_revision: scheduled.max(finished),
+            swept_revision: scheduled.max(finished),
             applied,
             compaction_hashes: Arc::new([]),
             borrowed_bytes: 0,

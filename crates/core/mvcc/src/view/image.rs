@@ -24,6 +24,8 @@ pub struct Image {
     pub(crate) index: Index,
     pub(crate) revision: i64,
     pub(crate) compact_revision: i64,
+    /// The newest compaction whose sweep has begun. The history since then is complete.
+    pub(crate) swept_revision: i64,
     pub(crate) applied: EntryId,
     /// Hashes of swept compactions, oldest first.
     pub(crate) compaction_hashes: Arc<[HashKv]>,

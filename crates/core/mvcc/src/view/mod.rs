@@ -72,6 +72,12 @@ impl View {
         Ok(EventScan::new(self.clone(), Revision::first_of(from.max(0))))
     }
 
+    /// This view without the compactions that have deleted nothing yet; `None` if there is no such compaction.
+    pub(crate) fn before_compaction(&self) -> Option<View> {
+        let compact_revision = self.swept_revision;
+        (compact_revision < self.compact_revision).then(|| View::new(Image { compact_revision, ..Image::clone(self) }))
+    }
+
     /// Whether a read at this revision has the same result in `newer`.
     pub fn is_kept_in(&self, newer: &View, revision: i64) -> bool {
         newer.revision >= self.revision && newer.compact_revision <= revision.max(self.compact_revision)

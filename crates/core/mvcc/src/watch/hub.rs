@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::compactions::Compactions;
 use super::response::StreamResponse;
 use super::router::Route;
 use super::stream::{QueueMemory, Stream, WatchEntry};
@@ -31,12 +32,17 @@ pub struct HubConfig {
     pub member_id: u64,
     /// Queued bytes of a stream above which its watchers fall back to reading history.
     pub stream_bytes_max: usize,
-    /// The most that a stream holds in memory, even for one batch or revision.
+    /// The most that a stream holds in memory, even for one batch or revision, unless it rescues events from a compaction.
     pub held_bytes_max: usize,
+    /// A stream rescues events until its queue has this many revisions. etcd holds 130 responses of 1000 revisions.
+    pub rescued_revisions_max: usize,
     /// A stream holds this much without asking its [`QueueMemory`]. Not zero.
     pub small_bytes: usize,
     /// A response with several revisions has at most this many bytes of events.
     pub response_bytes: usize,
+    /// A watcher that has fallen behind by at most this many revisions still gets a response for each. etcd queues as many
+    /// responses before it joins revisions.
+    pub separate_revisions_max: usize,
     /// Responses of this size are split if the watcher allows it: etcd's request limit and 512 KiB.
     pub fragment_bytes: usize,
     /// Revisions in one slice of history.
@@ -57,8 +63,10 @@ impl Default for HubConfig {
             member_id: 0,
             stream_bytes_max: 1 << 20,
             held_bytes_max: 5 << 20,
+            rescued_revisions_max: 130_000,
             small_bytes: 32 << 10,
             response_bytes: 1 << 20,
+            separate_revisions_max: 128,
             fragment_bytes: (3 << 19) + (1 << 19),
             slice_revisions: 1000,
             slice_bytes: 2 << 20,
@@ -95,6 +103,7 @@ pub struct Hub {
     pub(super) streams: HashMap<StreamId, Stream, BuildHasherDefault<bolt::IdHasher>>,
     pub(super) watchers: Watchers,
     pub(super) sync_queue: SyncQueue,
+    pub(super) compactions: Compactions,
     pub(super) ticks: BTreeSet<(Duration, StreamId)>,
     /// Streams whose progress response waits until the hub has received all published batches.
     pub(super) progress_waits: Vec<StreamId>,
@@ -143,6 +152,7 @@ impl Hub {
             streams: HashMap::default(),
             watchers: Watchers::default(),
             sync_queue: SyncQueue::default(),
+            compactions: Compactions::default(),
             ticks: BTreeSet::new(),
             progress_waits: Vec::new(),
             scratch: Vec::new(),

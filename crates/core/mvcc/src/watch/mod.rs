@@ -10,6 +10,7 @@
 //!   nearby revisions share a slice.
 //! * If the queue of a stream is full, its watchers become unsynced: their events are dropped and later read again
 //!   from history. No event is lost, repeated, reordered or stored twice.
+//! * If a compaction is about to delete such events, they are queued after all ([`Hub::take_compactions`]).
 //!
 //! Events are encoded once per batch and shared by all responses that contain them ([`StreamResponse`]). A revision
 //! for which a queue has no memory is not held at all, but read from the store while it is sent ([`StoredEvents`]).
@@ -19,6 +20,7 @@
 //! gap, and the watchers fall back to history.
 
 mod cold_values;
+mod compactions;
 mod encode;
 mod history;
 mod hub;

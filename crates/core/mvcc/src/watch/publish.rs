@@ -5,8 +5,9 @@ use std::sync::Arc;
 use super::encode::EventEncoder;
 use super::hub::Hub;
 use super::missed::Missed;
-use super::responses::ResponseBuilder;
+use super::responses::{ResponseBuilder, Source};
 use super::router::QuietRange;
+use super::stream::QueueLimit;
 use super::watcher::Phase;
 use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
@@ -104,7 +105,7 @@ impl Hub {
         let [(number, first), ..] = *share else {
             return Ok(());
         };
-        let result = self.send_events(share, encoder, None);
+        let result = self.send_events(share, encoder, Source::Batch);
         if let Some(next) = result.as_ref().map_or_else(|_| Some(encoder.event(first).revision.main), |next| *next) {
             // Dropped: the watcher reads the events from history once the stream's queue has space.
             if let Some(watcher) = self.watchers.get_mut(number) {
@@ -117,27 +118,27 @@ impl Hub {
     }
 
     /// Queues the events for a watcher as responses of bounded size, cut at revision boundaries. On an error, queues
-    /// none. `complete_to` is the store's revision if these events end the watcher's backlog.
-    /// If the queue is full before the last event, returns the first revision that is missing.
+    /// none. If the queue is full before the last event, returns the first revision that is missing.
     pub(super) fn send_events(
         &mut self,
         share: &[Hit],
         encoder: &mut EventEncoder<'_>,
-        complete_to: Option<i64>,
+        source: Source,
     ) -> crate::Result<Option<i64>> {
         let Some(watcher) = share.first().and_then(|(number, _)| self.watchers.get_mut(*number)) else {
             return Ok(None);
         };
         let stream = watcher.stream;
         let Some(queue) = self.streams.get_mut(&stream) else { return Ok(None) };
-        if queue.full {
-            return Ok(Some(encoder.event(share[0].1).revision.main));
+        let first = encoder.event(share[0].1).revision.main;
+        let limit = QueueLimit::at(first, &self.compactions);
+        if queue.has_reached(limit, &self.config) {
+            return Ok(Some(first));
         }
         watcher.quiet = false;
-        let backlog_end = share.last().map(|(_, number)| *number).zip(complete_to);
-        let mut answers =
-            ResponseBuilder { config: &self.config, watcher, backlog_end, outputs: std::mem::take(&mut self.scratch) };
-        let built = answers.build(share, encoder, queue).map(|added| share.get(added));
+        let scratch = std::mem::take(&mut self.scratch);
+        let mut answers = ResponseBuilder::new(&self.config, watcher, source, share, encoder, scratch);
+        let built = answers.build(share, encoder, queue, limit).map(|added| share.get(added));
         queue.full |= matches!(built, Ok(Some(_)));
         let mut outputs = answers.outputs;
         if built.is_err() {

@@ -34,8 +34,24 @@ impl Hub {
                 let mut output = StreamResponse::control(ResponseKind::Created, id, revision);
                 output.head.created = true;
                 self.push(stream, output);
+                self.end_if_started_too_early(stream, id, request.start_revision);
             }
             Err(reason) => self.refuse(stream, reason, published),
+        }
+    }
+
+    /// Only watchers that are older than a compaction may use its history. Otherwise it would be left to chance whether a
+    /// new one is cancelled.
+    fn end_if_started_too_early(&mut self, stream: StreamId, watch_id: i64, start_revision: i64) {
+        if start_revision == 0 {
+            return;
+        }
+        self.take_compactions();
+        let Some(compacted) = self.compactions.announced.filter(|compacted| start_revision < *compacted) else {
+            return;
+        };
+        if let Some(&WatchEntry::Live(number)) = self.streams.get(&stream).and_then(|it| it.ids.get(&watch_id)) {
+            self.end_compacted(number, compacted);
         }
     }
 
@@ -66,6 +82,7 @@ impl Hub {
         let watcher = Watcher {
             phase: if synced { Phase::Synced } else { Phase::Unsynced },
             start: r.start_revision,
+            is_replaying: !synced,
             no_put: filtered(FilterType::Noput),
             no_delete: filtered(FilterType::Nodelete),
             prev_kv: r.prev_kv,

@@ -66,13 +66,15 @@ pub struct StreamResponse {
     pub(super) events: Option<Events>,
     /// Encoded length of the events.
     pub(super) events_len: usize,
+    /// The number of revisions of its events, but at least 1.
+    pub(super) revisions: u32,
 }
 
 impl StreamResponse {
     pub(super) fn control(kind: ResponseKind, watch_id: i64, revision: i64) -> StreamResponse {
         let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
         let head = WatchResponse { header, watch_id, ..WatchResponse::default() };
-        StreamResponse { kind, head, events: None, events_len: 0 }
+        StreamResponse { kind, head, events: None, events_len: 0, revisions: 1 }
     }
 
     pub fn kind(&self) -> ResponseKind {

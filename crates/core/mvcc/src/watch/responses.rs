@@ -1,26 +1,60 @@
 //! Builds the responses for one watcher: whole revisions, bounded size, fragments if the watcher allows them.
+//!
+//! Many programs read only the first event of a response. So, as in etcd, revisions share a response only if the watcher has
+//! started in the past, or is far behind.
 
 use super::encode::EventEncoder;
 use super::hub::HubConfig;
 use super::publish::Hit;
 use super::response::{Events, HeldEvents, ResponseKind, StreamResponse};
 use super::stored::StoredPlan;
-use super::stream::Stream;
+use super::stream::{OUTPUT_COST, QueueLimit, Stream};
 use super::watcher::Watcher;
+use crate::event::Event;
 
 /// Encoded length of `WatchResponse.fragment` if set.
 pub(super) const FRAGMENT_FLAG: usize = 2;
 
+/// Where the events for a watcher come from.
+#[derive(Clone, Copy)]
+pub(super) enum Source {
+    Batch,
+    /// `complete_to` is the store's revision if these events end the watcher's backlog.
+    History {
+        complete_to: Option<i64>,
+    },
+}
+
 /// The responses being built for one watcher.
 pub(super) struct ResponseBuilder<'a> {
-    pub(super) config: &'a HubConfig,
-    pub(super) watcher: &'a Watcher,
+    config: &'a HubConfig,
+    watcher: &'a Watcher,
     /// If the events end a backlog: the number of the last one, and the revision up to which no other follows.
-    pub(super) backlog_end: Option<(u32, i64)>,
+    backlog_end: Option<(u32, i64)>,
+    joins_revisions: bool,
     pub(super) outputs: Vec<StreamResponse>,
 }
 
-impl ResponseBuilder<'_> {
+impl<'a> ResponseBuilder<'a> {
+    /// `outputs` is empty, and only lends its allocation.
+    pub(super) fn new(
+        config: &'a HubConfig,
+        watcher: &'a Watcher,
+        source: Source,
+        share: &[Hit],
+        encoder: &EventEncoder<'_>,
+        outputs: Vec<StreamResponse>,
+    ) -> ResponseBuilder<'a> {
+        let (backlog_end, joins_revisions) = match source {
+            Source::Batch => (None, false),
+            Source::History { complete_to } => {
+                let is_far_behind = by_revision(share, encoder.events()).nth(config.separate_revisions_max).is_some();
+                (share.last().map(|(_, number)| *number).zip(complete_to), watcher.is_replaying || is_far_behind)
+            }
+        };
+        ResponseBuilder { config, watcher, backlog_end, joins_revisions, outputs }
+    }
+
     /// Adds responses with these events in this order, as far as the stream has memory for them. A large revision that
     /// does not fit, or whose previous values are cold, is added too, but stays in the store.
     /// Returns the number of events that were added.
@@ -29,17 +63,20 @@ impl ResponseBuilder<'_> {
         share: &[Hit],
         encoder: &mut EventEncoder<'_>,
         stream: &mut Stream,
+        limit: QueueLimit,
     ) -> crate::Result<usize> {
-        let events = encoder.events();
-        let main = |(_, number): &Hit| events[*number as usize].revision.main;
         // The open response has the events `start..end`, of `len` bytes.
         let (mut start, mut end, mut len, mut total_len) = (0, 0, 0, 0);
-        for hits in share.chunk_by(|one, next| main(one) == main(next)) {
+        for hits in by_revision(share, encoder.events()) {
             let bytes: usize = hits.iter().map(|(_, number)| encoder.len(*number, self.watcher.prev_kv)).sum();
-            total_len += bytes;
-            if !stream.make_room(total_len, self.config) {
+            let begins_response = start < end && !self.joins_revisions;
+            total_len += bytes + if begins_response { OUTPUT_COST } else { 0 };
+            if !stream.make_room(total_len, limit, self.config) {
                 self.hold(&share[start..end], len, encoder)?;
-                return Ok(if bytes > self.config.small_bytes { end + self.store(hits, encoder) } else { end });
+                // Waiting is better if it helps, since the events in the store don't outlast a compaction for long.
+                let bytes_max = if stream.lacks_memory { self.config.small_bytes } else { self.config.held_bytes_max };
+                let fits_later = bytes <= bytes_max.max(self.config.small_bytes);
+                return Ok(if fits_later { end } else { end + self.store(hits, encoder) });
             }
             if self.watcher.prev_kv && encoder.is_large_and_cold(hits) {
                 self.hold(&share[start..end], len, encoder)?;
@@ -48,7 +85,7 @@ impl ResponseBuilder<'_> {
                 continue;
             }
             // A client that can receive each of two revisions may refuse both in one response.
-            if len + bytes > self.config.response_bytes {
+            if begins_response || len + bytes > self.config.response_bytes {
                 self.hold(&share[start..end], len, encoder)?;
                 (start, len) = (end, 0);
             }
@@ -70,8 +107,9 @@ impl ResponseBuilder<'_> {
     fn hold(&mut self, events: &[Hit], events_len: usize, encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
         let Some((_, newest)) = events.last() else { return Ok(()) };
         let revision = self.header_revision(*newest, encoder);
-        let output =
-            StreamResponse { events_len, ..StreamResponse::control(ResponseKind::Events, self.watcher.id, revision) };
+        let revisions = if self.joins_revisions { by_revision(events, encoder.events()).count() as u32 } else { 1 };
+        let empty = StreamResponse::control(ResponseKind::Events, self.watcher.id, revision);
+        let output = StreamResponse { events_len, revisions, ..empty };
         if self.watcher.fragment && events.len() > 1 && output.encoded_len() >= self.config.fragment_bytes {
             self.split(output, events, encoder)
         } else {
@@ -122,4 +160,10 @@ impl ResponseBuilder<'_> {
         }
         Ok(())
     }
+}
+
+/// Splits the hits of one watcher into the parts for each revision.
+fn by_revision<'a>(share: &'a [Hit], events: &'a [Event]) -> impl Iterator<Item = &'a [Hit]> {
+    let main = move |(_, number): &Hit| events[*number as usize].revision.main;
+    share.chunk_by(move |one, next| main(one) == main(next))
 }

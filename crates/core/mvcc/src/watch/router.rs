@@ -7,8 +7,10 @@ use std::sync::Arc;
 
 use nonpoison::Mutex;
 
+use super::compactions::{Compaction, Compactions};
 use super::watcher_index::{WatchTarget, WatcherIndex};
 use crate::event::EventBatch;
+use crate::view::View;
 
 /// A thread that watches more ranges than this gets every batch. Ranges may overlap, and the applier has to visit all
 /// ranges that contain a key.
@@ -19,7 +21,11 @@ const MATCHED_EVENTS_MAX: usize = if cfg!(test) { 4 } else { 1024 };
 
 /// The applier's end.
 #[derive(Debug, Default)]
-pub struct Router(Arc<Mutex<Table>>);
+pub struct Router {
+    table: Arc<Mutex<Table>>,
+    /// A copy of [`Table::compacted`] that needs no lock.
+    compacted: Option<i64>,
+}
 
 /// One thread's end of the router. The default value belongs to a router that gets no batches.
 #[derive(Clone, Debug)]
@@ -46,6 +52,8 @@ struct Table {
     routes: Vec<RouteState>,
     /// The last revision of the last batch.
     routed: i64,
+    /// The compacted revision of the last view that was noted.
+    compacted: Option<i64>,
     /// Kept to reuse its allocation.
     found: Vec<u32>,
 }
@@ -61,20 +69,38 @@ struct RouteState {
     awaited: i64,
     /// The last revision of the last batch that concerned the route.
     concerned: i64,
+    /// Those that the route's hub has not taken yet.
+    compactions: Vec<Compaction>,
 }
 
 impl Router {
     /// Routes are numbered from 0.
     pub fn add_route(&self) -> Route {
-        let mut table = self.0.lock();
+        let mut table = self.table.lock();
         table.routes.push(RouteState::default());
-        Route { table: self.0.clone(), number: table.routes.len() as u32 - 1 }
+        Route { table: self.table.clone(), number: table.routes.len() as u32 - 1 }
+    }
+
+    /// Call this with each published view, before the store sweeps, and before a client can learn of a compaction. Returns
+    /// whether the hubs must [take](super::Hub::take_compactions) one.
+    pub fn note_compaction(&mut self, view: &View) -> bool {
+        let revision = view.compact_revision();
+        if self.compacted.replace(revision) == Some(revision) {
+            return false;
+        }
+        let compaction = view.before_compaction().map(|before| Compaction { revision, before });
+        let table = &mut *self.table.lock();
+        table.compacted = Some(revision);
+        for route in table.routes.iter_mut().filter(|route| route.indexed + route.unindexed > 0) {
+            route.compactions.extend(compaction.clone());
+        }
+        true
     }
 
     /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`QuietRange`]
     /// revisions before they take it.
     pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, QuietRange)>) {
-        let Table { index, routes, routed, found } = &mut *self.0.lock();
+        let Table { index, routes, routed, found, .. } = &mut *self.table.lock();
         let (before, last) = (*routed, batch.last_revision());
         *routed = last;
         let mut deliver = |number: usize, route: &mut RouteState| {
@@ -143,6 +169,12 @@ impl Route {
             }
             None => route.unindexed -= 1,
         }
+    }
+
+    pub(super) fn take_compactions(&self, compactions: &mut Compactions) {
+        let table = &mut *self.table.lock();
+        compactions.announced = table.compacted;
+        compactions.open.append(&mut table.routes[self.number as usize].compactions);
     }
 
     /// The revisions since the last batch for this route. It gets all further batches up to `awaited`.

@@ -3,17 +3,37 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::compactions::Compactions;
 use super::hub::{CallerNumber, HubConfig};
 use super::response::{Events, ResponseKind, StreamResponse};
 use super::stored::StoredEvents;
 
 /// Memory of a queued response without its events, in bytes.
-const OUTPUT_COST: usize = 128;
+pub(super) const OUTPUT_COST: usize = 128;
+/// An empty queue keeps room for this many responses, which is not charged.
+const IDLE_CAPACITY_MAX: usize = 1024;
 
 /// Accounts for the memory of one stream's queue.
 pub trait QueueMemory: std::fmt::Debug + Send {
     /// Returns false, and changes nothing, if more bytes than before are not available.
     fn try_set(&mut self, bytes: usize) -> bool;
+}
+
+/// How far a queue may grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum QueueLimit {
+    /// The events can still be read later.
+    Usual,
+    /// The events are compacted, so it is now or never.
+    Rescue,
+}
+
+impl QueueLimit {
+    /// The limit for the events of a revision.
+    #[inline]
+    pub(super) fn at(revision: i64, compactions: &Compactions) -> QueueLimit {
+        if compactions.view_with(revision).is_some() { QueueLimit::Rescue } else { QueueLimit::Usual }
+    }
 }
 
 /// A watch id in use.
@@ -33,6 +53,7 @@ pub(super) struct Stream {
     pub(super) ended: usize,
     next_id: i64,
     queue: VecDeque<StreamResponse>,
+    queued_revisions: usize,
     queued_bytes: usize,
     /// The part of `queued_bytes` that is in memory.
     held_bytes: usize,
@@ -62,6 +83,7 @@ impl Stream {
             ended: 0,
             next_id: 0,
             queue: VecDeque::new(),
+            queued_revisions: 0,
             queued_bytes: 0,
             held_bytes: 0,
             taken_bytes: 0,
@@ -89,11 +111,20 @@ impl Stream {
         Some(self.next_id - 1)
     }
 
+    /// Whether the queue takes no more events.
+    #[inline]
+    pub(super) fn has_reached(&self, limit: QueueLimit, config: &HubConfig) -> bool {
+        self.full
+            && (limit == QueueLimit::Usual
+                || self.lacks_memory
+                || self.queued_revisions >= config.rescued_revisions_max)
+    }
+
     /// Whether the stream may hold `bytes` more bytes of events. A small queue needs no grant, so every stream makes
     /// progress.
-    pub(super) fn make_room(&mut self, bytes: usize, config: &HubConfig) -> bool {
+    pub(super) fn make_room(&mut self, bytes: usize, limit: QueueLimit, config: &HubConfig) -> bool {
         let queued = self.held_bytes + bytes;
-        if queued <= config.small_bytes || queued > config.held_bytes_max {
+        if queued <= config.small_bytes || (queued > config.held_bytes_max && limit == QueueLimit::Usual) {
             return queued <= config.small_bytes;
         }
         let wanted = (queued + self.taken_bytes).next_multiple_of(config.small_bytes);
@@ -112,6 +143,7 @@ impl Stream {
     }
 
     pub(super) fn push(&mut self, output: StreamResponse, bytes_max: usize) {
+        self.queued_revisions += output.revisions as usize;
         self.queued_bytes += cost(&output);
         self.held_bytes += held_cost(&output);
         self.full |= self.queued_bytes >= bytes_max;
@@ -125,7 +157,11 @@ impl Stream {
             self.try_grant(self.held_bytes.next_multiple_of(config.small_bytes));
         }
         self.taken_bytes = 0;
+        if self.queue.is_empty() {
+            self.queue.shrink_to(IDLE_CAPACITY_MAX);
+        }
         let output = self.queue.front_mut()?;
+        self.queued_revisions -= output.revisions as usize;
         self.taken_bytes = held_cost(output);
         self.held_bytes -= self.taken_bytes;
         self.queued_bytes -= cost(output);
@@ -222,7 +258,7 @@ mod tests {
             (5700, true, Some(6000), false),
             (2000, true, None, false),
         ] {
-            assert_eq!(stream.make_room(bytes, &config), has_room, "{bytes} bytes");
+            assert_eq!(stream.make_room(bytes, QueueLimit::Usual, &config), has_room, "{bytes} bytes");
             assert_eq!((memory.take_requests(), stream.lacks_memory), (Vec::from_iter(request), lacks_memory));
         }
     }
@@ -230,7 +266,7 @@ mod tests {
     #[test]
     fn the_memory_of_a_response_is_returned_when_the_next_one_is_taken() {
         let (mut stream, memory, config) = new_stream();
-        assert!(stream.make_room(3000, &config));
+        assert!(stream.make_room(3000, QueueLimit::Usual, &config));
         [1000, 500, 1500].into_iter().for_each(|bytes| push(&mut stream, bytes, &config));
         assert_eq!(memory.take_requests(), [3000]);
         for request in [None, Some(2000), None, Some(0), None] {
@@ -245,7 +281,7 @@ mod tests {
         push(&mut stream, 3000, &config);
         for request in [5000, 2000] {
             take(&mut stream, &config);
-            assert!(stream.make_room(2000, &config));
+            assert!(stream.make_room(2000, QueueLimit::Usual, &config));
             assert_eq!(memory.take_requests().last(), Some(&request));
         }
     }
@@ -280,9 +316,9 @@ mod tests {
         (0..2).for_each(|sub| plan.add(crate::Revision { main: 2, sub }, 50_000));
         let response = plan.responses(&watcher, &crate::testing::new_store().reader().view()).remove(0);
         stream.push(response, config.stream_bytes_max);
-        assert!(stream.full && stream.make_room(1000 - OUTPUT_COST, &config));
+        assert!(stream.full && stream.make_room(1000 - OUTPUT_COST, QueueLimit::Usual, &config));
         assert_eq!((memory.take_requests(), stream.queued_events()), (vec![], 2));
-        assert!(stream.make_room(1001 - OUTPUT_COST, &config));
+        assert!(stream.make_room(1001 - OUTPUT_COST, QueueLimit::Usual, &config));
         assert_eq!(memory.take_requests(), [2000]);
     }
 }

@@ -12,9 +12,9 @@ use super::encode::{EventEncoder, encoded_len};
 use super::history::{HistorySlice, TargetChanges};
 use super::hub::{CallerNumber, Hub, StreamId};
 use super::publish::{Hit, by_watcher};
-use super::response::{ResponseKind, StreamResponse};
+use super::responses::Source;
 use super::stored::StoredPlan;
-use super::stream::WatchEntry;
+use super::stream::QueueLimit;
 use super::watcher::{Phase, Watcher};
 use super::watcher_index::WatchTarget;
 use crate::view::View;
@@ -67,20 +67,45 @@ impl SyncQueue {
     pub(super) fn leave(&mut self, number: u32, next: i64) {
         self.by_next.remove(&(next, number));
     }
+
+    /// Whether a watcher still needs an earlier revision.
+    pub(super) fn has_watcher_before(&self, revision: i64) -> bool {
+        self.by_next.first().is_some_and(|(next, _)| *next < revision)
+    }
 }
 
 impl Hub {
     /// Whether unsynced watchers can be served, so that [`Hub::sync`] should be called.
     pub fn needs_sync(&self) -> bool {
-        !self.sync_queue.by_next.is_empty() || !self.sync_queue.resuming.is_empty()
+        !self.sync_queue.by_next.is_empty() || !self.sync_queue.resuming.is_empty() || !self.compactions.open.is_empty()
     }
 
     /// Serves one slice of history to unsynced watchers. `view` should be the newest. Fails only if the database
     /// cannot be read. The error names the stream for which it was read.
     pub fn sync(&mut self, view: &View) -> Result<(), SyncError> {
+        self.take_compactions();
+        if self.compactions.is_pending(view) {
+            return Ok(());
+        }
         self.resume_parked();
-        self.end_compacted(view.compact_revision());
-        self.next_in_line().map_or(Ok(()), |turn| self.take_turn(view, turn))
+        self.end_all_compacted(view.compact_revision());
+        let result = self.next_in_line().map_or(Ok(()), |turn| match self.compactions.view_with(turn.from).cloned() {
+            Some(before) => self.take_turn(&before, turn),
+            // A snapshot between two compactions leaves a gap in their history.
+            None if turn.from < view.compact_revision() => {
+                self.end_compacted(turn.number, view.compact_revision());
+                Ok(())
+            }
+            None => self.take_turn(view, turn),
+        });
+        self.release_compactions();
+        result
+    }
+
+    /// Whether the stream has no space for the events of this revision.
+    fn must_wait(&self, stream: StreamId, revision: i64) -> bool {
+        let limit = QueueLimit::at(revision, &self.compactions);
+        self.streams.get(&stream).is_some_and(|stream| stream.has_reached(limit, &self.config))
     }
 
     fn take_turn(&mut self, view: &View, Turn { number, from, stream }: Turn) -> Result<(), SyncError> {
@@ -100,12 +125,11 @@ impl Hub {
         self.prefetch_previous_values(&hits, &slice.events, view);
         let mut encoder = EventEncoder::new(&slice.events, view);
         let (mut left_out, mut result) = (Vec::new(), Ok(()));
-        let complete_to = (slice.to == view.revision()).then_some(slice.to);
+        let source = Source::History { complete_to: (slice.to == view.revision()).then_some(slice.to) };
         for share in by_watcher(&hits) {
             let number = share[0].0;
             let Some(stream) = self.watchers.get(number).map(|watcher| watcher.stream) else { continue };
-            let full = self.is_full(stream);
-            let sent = if full { Ok(Some(from)) } else { self.send_events(share, &mut encoder, complete_to) };
+            let sent = self.send_events(share, &mut encoder, source);
             left_out.extend(sent.as_ref().unwrap_or(&Some(from)).map(|next| (number, next)));
             result = result.and(sent.map(drop).map_err(|source| SyncError { stream, source }));
         }
@@ -131,12 +155,12 @@ impl Hub {
         }
         let mut left_out = Vec::new();
         for (number, plan) in plans {
-            let Some(watcher) = self.watchers.get_mut(number) else { continue };
-            let stream = watcher.stream;
-            if self.streams.get(&stream).is_some_and(|stream| stream.full) {
+            if self.watchers.get(number).is_some_and(|watcher| self.must_wait(watcher.stream, main)) {
                 left_out.push((number, main));
                 continue;
             }
+            let Some(watcher) = self.watchers.get_mut(number) else { continue };
+            let stream = watcher.stream;
             watcher.quiet = false;
             plan.responses(watcher, view).into_iter().for_each(|response| self.push(stream, response));
         }
@@ -175,7 +199,7 @@ impl Hub {
         }
     }
 
-    fn unpark(&mut self, number: u32, stream: StreamId) {
+    pub(super) fn unpark(&mut self, number: u32, stream: StreamId) {
         if self.watchers.get(number).is_some_and(|w| w.stream == stream && w.phase == Phase::Parked) {
             self.watchers.set_phase(number, Phase::Unsynced);
             self.enqueue(number);
@@ -229,7 +253,7 @@ impl Hub {
                 continue;
             }
             let (next, served, stream) = (watcher.next, watcher.served, watcher.stream);
-            if self.is_full(stream) {
+            if self.must_wait(stream, next) {
                 self.park(number);
                 continue;
             }
@@ -313,7 +337,9 @@ impl Hub {
             watcher.next = watcher.next.max(next);
             let next = watcher.next;
             self.sync_queue.by_next.remove(&(old, number));
-            if next > now && next > self.revision {
+            // The view may be old. Batches up to the last announcement may have gone past the hub, so they must be read too.
+            if next > now.max(self.revision).max(self.announced_at) {
+                watcher.is_replaying = false;
                 self.watchers.set_phase(number, Phase::Synced);
             } else {
                 self.sync_queue.by_next.insert((next, number));
@@ -321,22 +347,12 @@ impl Hub {
         }
     }
 
-    /// Ends the watchers whose next revision is compacted.
-    fn end_compacted(&mut self, compacted: i64) {
-        while let Some((next, number)) = self.sync_queue.by_next.first().copied().filter(|(next, _)| *next < compacted)
-        {
-            let Some(watcher) = self.remove_watcher(number) else {
-                self.sync_queue.leave(number, next);
-                continue;
-            };
-            if let Some(stream) = self.streams.get_mut(&watcher.stream) {
-                stream.ids.insert(watcher.id, WatchEntry::Ended);
-                stream.ended += 1;
-            }
-            let mut output = StreamResponse::control(ResponseKind::Compacted, watcher.id, 0);
-            output.head.canceled = true;
-            output.head.compact_revision = compacted;
-            self.push(watcher.stream, output);
+    /// Ends the unsynced watchers that are too far behind even for a rescue.
+    fn end_all_compacted(&mut self, compacted: i64) {
+        let oldest = self.compactions.open.iter().map(|it| it.before.compact_revision()).fold(compacted, i64::min);
+        while let Some((next, number)) = self.sync_queue.by_next.first().copied().filter(|(next, _)| *next < oldest) {
+            self.sync_queue.leave(number, next);
+            self.end_compacted(number, compacted);
         }
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct Watcher {
     pub(super) next: i64,
     /// The first revision that the client asked for; 0 if it named none.
     pub(super) start: i64,
+    /// Whether it has started in the past, and has not caught up yet.
+    pub(super) is_replaying: bool,
     pub(super) no_put: bool,
     pub(super) no_delete: bool,
     pub(super) prev_kv: bool,
@@ -53,6 +55,7 @@ impl Watcher {
             phase: Phase::Synced,
             next,
             start: 0,
+            is_replaying: false,
             no_put: false,
             no_delete: false,
             prev_kv: false,

@@ -2,8 +2,8 @@
 //! thread that falls behind gets only the keys of the further batches, after those in its feed. Its hub then reads their
 //! events from history.
 
-use mvcc::EventBatch;
 use mvcc::watch::{Missed, QuietRange, Route, Router};
+use mvcc::{EventBatch, View};
 use nonpoison::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -40,7 +40,15 @@ impl Drop for Queued {
 struct Feed {
     batches: mpsc::Sender<(QuietRange, Arc<Queued>)>,
     overflow: Arc<Overflow>,
-    installed: Arc<Notify>,
+    signals: Arc<Signals>,
+}
+
+/// What happens to the store besides batches.
+#[derive(Default)]
+pub struct Signals {
+    /// A snapshot was installed.
+    pub installed: Notify,
+    pub compacted: Notify,
 }
 
 /// While this is not empty, no batch is added to the feed. So its content follows all batches in the feed.
@@ -55,7 +63,7 @@ pub struct FeedEnd {
     route: Route,
     batches: mpsc::Receiver<(QuietRange, Arc<Queued>)>,
     overflow: Arc<Overflow>,
-    installed: Arc<Notify>,
+    signals: Arc<Signals>,
 }
 
 pub enum Delivery {
@@ -69,9 +77,9 @@ pub fn feeds(threads: usize) -> (Feeds, Vec<FeedEnd>) {
     let router = Router::default();
     let feed = || {
         let (sender, receiver) = mpsc::channel(BATCHES_MAX);
-        let (overflow, installed) = (Arc::<Overflow>::default(), Arc::new(Notify::new()));
-        let feed = Feed { batches: sender, overflow: overflow.clone(), installed: installed.clone() };
-        (feed, FeedEnd { route: router.add_route(), batches: receiver, overflow, installed })
+        let (overflow, signals) = (Arc::<Overflow>::default(), Arc::<Signals>::default());
+        let feed = Feed { batches: sender, overflow: overflow.clone(), signals: signals.clone() };
+        (feed, FeedEnd { route: router.add_route(), batches: receiver, overflow, signals })
     };
     let (feeds, ends) = (0..threads).map(|_| feed()).unzip();
     (Feeds { feeds, router, deliveries: Vec::new(), queued_bytes: Arc::default() }, ends)
@@ -102,7 +110,14 @@ impl Feeds {
 
     /// For the changes in an installed snapshot, which come in no batch.
     pub fn notify_installed(&self) {
-        self.feeds.iter().for_each(|feed| feed.installed.notify_one());
+        self.feeds.iter().for_each(|feed| feed.signals.installed.notify_one());
+    }
+
+    /// See [`Router::note_compaction`].
+    pub fn note_compaction(&mut self, view: &View) {
+        if self.router.note_compaction(view) {
+            self.feeds.iter().for_each(|feed| feed.signals.compacted.notify_one());
+        }
     }
 }
 
@@ -135,9 +150,8 @@ impl FeedEnd {
         self.route.clone()
     }
 
-    /// Notified when a snapshot was installed.
-    pub fn installed(&self) -> Arc<Notify> {
-        self.installed.clone()
+    pub fn signals(&self) -> Arc<Signals> {
+        self.signals.clone()
     }
 }
 

@@ -159,7 +159,7 @@ impl WatchHub {
 
     /// Feeds the hub until the applier has ended.
     pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
-        let installed = feed.installed();
+        let signals = feed.signals();
         let mut epochs = self.shared.auth.guard.epochs();
         let mut has_delivered = false;
         loop {
@@ -175,12 +175,13 @@ impl WatchHub {
             let may_deliver = !(behind && has_delivered);
             tokio::select! {
                 biased;
-                () = installed.notified() => {
+                () = signals.installed.notified() => {
                     // It moves the hub beyond the quiet revisions, which may be compacted.
                     feed.try_next().iter().for_each(|delivery| self.publish(delivery));
                     self.catch_up();
                     key_watchers.notify_missed();
                 }
+                () = signals.compacted.notified() => self.inner.lock().hub.take_compactions(),
                 // This fails if the member ends.
                 Ok(()) = epochs.changed() => self.wake_all(),
                 delivery = feed.next(), if may_deliver => {

@@ -14,10 +14,11 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version, header};
 use bytes::Bytes;
 use futures_util::stream::{self, SplitStream};
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt};
 use httpserver::ConnectionState;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
+use memory_budget::SMALL_BYTES;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -135,17 +136,27 @@ impl Gateway {
         // A stream ends by itself when the process stops, but a unary call may wait for its request forever.
         let is_unary = call.as_ref().is_none_or(|call| !call.method.server_streams);
         let mut lines = self.lines_of(call, receiver);
+        let mut unsent_bytes = 0;
         loop {
-            let line = tokio::select! {
-                line = lines.next() => line,
-                () = forward(&mut incoming, &mut sender, peer) => break,
-                () = self.handle.stopped(), if is_unary => break,
+            // Lines that are ready together leave in one write.
+            let ready = if (1..SMALL_BYTES).contains(&unsent_bytes) { lines.next().now_or_never() } else { None };
+            if ready.is_none() && std::mem::take(&mut unsent_bytes) > 0 && outgoing.flush().await.is_err() {
+                return;
+            }
+            let line = match ready {
+                Some(line) => line,
+                None => tokio::select! {
+                    line = lines.next() => line,
+                    () = forward(&mut incoming, &mut sender, peer) => break,
+                    () = self.handle.stopped(), if is_unary => break,
+                },
             };
             let Some(Ok(piece)) = line else { break };
             let (is_last, Piece { mut json, is_first, .. }) = (piece.is_last(), piece);
+            unsent_bytes += json.len().max(1);
             json.pop_if(|last| is_last && *last == b'\n');
             let frame = Frame::message(json, OpCode::Data(if is_first { Data::Text } else { Data::Continue }), is_last);
-            if outgoing.send(Message::Frame(frame)).await.is_err() {
+            if outgoing.feed(Message::Frame(frame)).await.is_err() {
                 return;
             }
         }

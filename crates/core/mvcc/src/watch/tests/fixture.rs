@@ -90,6 +90,9 @@ impl Fixture {
 
     pub(super) fn publish(&mut self) {
         self.unrouted_batches.extend(self.store.publish());
+        if self.router.note_compaction(&self.view()) {
+            self.hub.take_compactions();
+        }
         self.route();
     }
 
@@ -109,11 +112,17 @@ impl Fixture {
         }
     }
 
-    pub(super) fn compact(&mut self, revision: i64) -> crate::Result<()> {
+    /// Applies a compaction without publishing it.
+    pub(super) fn apply_compaction(&mut self, revision: i64) -> crate::Result<()> {
         let entry = self.entry();
         let mut txn = self.store.begin(entry);
         let result = txn.compact(revision);
         txn.commit();
+        result
+    }
+
+    pub(super) fn compact(&mut self, revision: i64) -> crate::Result<()> {
+        let result = self.apply_compaction(revision);
         self.publish();
         while self.store.is_sweeping() {
             self.store.sweep(100)?;

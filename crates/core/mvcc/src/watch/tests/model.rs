@@ -68,6 +68,7 @@ fn watchers_are_told_everything_once_and_in_order() {
         "fragment",
         "watcher behind",
         "cold value",
+        "two compactions",
     ]);
 }
 
@@ -84,6 +85,8 @@ impl Run {
             small_bytes: rng.random_range(1..200),
             slice_events_max: rng.random_range(1..10),
             resumed_watchers_max: 1 + seed as usize % 4,
+            separate_revisions_max: seed as usize % 5,
+            rescued_revisions_max: if seed.is_multiple_of(2) { usize::MAX } else { seed as usize % 8 },
             ..HubConfig::default()
         };
         let fragment_bytes = config.fragment_bytes;
@@ -260,6 +263,7 @@ impl Run {
     /// Serves history, sometimes from an old view.
     fn sync(&mut self) {
         happened_if(self.fixture.hub.needs_sync(), "watcher behind");
+        happened_if(self.fixture.hub.compactions.open.len() > 1, "two compactions");
         let old = std::mem::replace(&mut self.old_view, self.fixture.view());
         match old.revision() >= self.old_view.compact_revision() && self.rng.random_bool(0.3) {
             true => self.fixture.hub.sync(&old).unwrap(),
@@ -327,6 +331,8 @@ impl Run {
             ResponseKind::Compacted => {
                 let watcher = client.watchers.get_mut(&r.watch_id).unwrap();
                 assert!(!watcher.ended && revision == 0 && watcher.next < r.compact_revision);
+                let could_be_rescued = watcher.next != watcher.request.start_revision;
+                assert!(!could_be_rescued || self.fixture.hub.config.rescued_revisions_max < usize::MAX);
                 watcher.ended = true;
                 happened("compacted watcher");
             }

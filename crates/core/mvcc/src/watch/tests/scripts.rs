@@ -2,6 +2,7 @@
 //!
 //! `apply` and `compact` publish and feed the hub; with `hold`, batches stay back until `feed` or `lose`. `sync`
 //! serves slices until all watchers are synced, `slice` serves one. `read` prints the responses of a stream.
+//! `install-compacted` is a compaction that arrives with a snapshot, and so without its history.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -44,6 +45,13 @@ impl Run {
                 if let Err(error) = self.fixture.compact(case.parsed("rev").unwrap()) {
                     return error.to_string();
                 }
+            }
+            "install-compacted" => {
+                self.fixture.apply_compaction(case.parsed("rev").unwrap()).unwrap();
+                while self.fixture.store.is_sweeping() {
+                    self.fixture.store.sweep(100).unwrap();
+                }
+                self.fixture.publish();
             }
             "feed" => {}
             "lose" => self.fixture.pending_batches.clear(),

@@ -45,6 +45,18 @@ impl Published {
         std::iter::from_fn(|| hub.next_response(stream)).collect()
     }
 
+    /// The same for a watcher that reads the batch from history, because it has started there or the hub has missed it.
+    fn history(&self, config: HubConfig, request: &WatchCreateRequest) -> Vec<Vec<Event>> {
+        let (view, is_replay) = (&self.batch.view, request.start_revision > 0);
+        let mut hub = Hub::new(if is_replay { view } else { &self.before }, config, Route::default());
+        let stream = hub.open_stream(Duration::ZERO, Duration::MAX);
+        hub.create(stream, request, 0);
+        hub.next_response(stream);
+        hub.reset(view);
+        hub.sync(view).unwrap();
+        std::iter::from_fn(|| hub.next_response(stream)).map(|it| it.to_message().events).collect()
+    }
+
     fn whole(&self, request: &WatchCreateRequest) -> WatchResponse {
         self.responses(HubConfig::default(), request)[0].to_message()
     }
@@ -80,18 +92,32 @@ fn longest_parts(mut events: &[Event], fits: impl Fn(&[Event]) -> bool) -> Vec<V
 }
 
 #[test]
-fn a_response_has_as_many_revisions_as_fit() {
+fn revisions_share_a_response_only_for_a_watcher_that_replays_or_is_far_behind() {
+    let published =
+        Published::by(new_store(), |store| [1, 2, 1].into_iter().for_each(|keys| put_together(store, 0..keys, 1)));
+    let config = |separate_revisions_max| HubConfig { separate_revisions_max, ..HubConfig::default() };
+    let live = published.responses(config(0), &everything());
+    assert_eq!(Vec::from_iter(live.iter().map(|it| (it.revision(), it.event_count()))), [(2, 1), (3, 2), (4, 1)]);
+    for (start_revision, separate_revisions_max, expected) in [(0, 3, &[1, 2, 1][..]), (0, 2, &[4]), (2, 3, &[4])] {
+        let responses = published.history(config(separate_revisions_max), &create("\0", "\0", start_revision));
+        assert_eq!(Vec::from_iter(responses.iter().map(Vec::len)), expected);
+    }
+}
+
+#[test]
+fn a_response_from_history_has_as_many_revisions_as_fit() {
     let published = Published::by(new_store(), |store| {
         [5, 20, 0, 9].into_iter().for_each(|len| put_each(store, [0], len));
         delete(store, &key(0), b"");
     });
     for prev_kv in [false, true] {
-        let request = WatchCreateRequest { prev_kv, ..everything() };
-        let events = published.whole(&request).events;
+        let request = WatchCreateRequest { prev_kv, start_revision: 2, ..everything() };
+        let events = published.history(HubConfig::default(), &request).remove(0);
+        assert_eq!(events.len(), 5);
         for response_bytes in 1..=encoded(&events).len() {
-            let responses = published.responses(HubConfig { response_bytes, ..HubConfig::default() }, &request);
+            let responses = published.history(HubConfig { response_bytes, ..HubConfig::default() }, &request);
             let expected = longest_parts(&events, |part| encoded(part).len() <= response_bytes);
-            assert_eq!(Vec::from_iter(responses.iter().map(|it| it.to_message().events)), expected, "{response_bytes}");
+            assert_eq!(responses, expected, "{response_bytes}");
         }
     }
 }
@@ -162,11 +188,11 @@ fn stored_events_move_to_a_view_that_has_their_previous_values() {
 }
 
 #[test]
-fn a_revision_without_room_waits_if_it_is_small_and_stays_in_the_store_if_not() {
+fn a_revision_without_room_waits_if_it_fits_later_and_stays_in_the_store_if_not() {
     let published = Published::by(new_store(), |store| put_each(store, 0..3, 200));
     let event_bytes = encoded(&published.whole(&everything()).events[..1]).len();
-    for (small_bytes, expected) in [(event_bytes, &[(2, false)][..]), (event_bytes - 1, &[(2, false), (1, true)])] {
-        let config = HubConfig { small_bytes, held_bytes_max: 2 * event_bytes, ..HubConfig::default() };
+    for (held_bytes_max, expected) in [(event_bytes, [(1, false)]), (event_bytes - 1, [(1, true)])] {
+        let config = HubConfig { small_bytes: 1, held_bytes_max, ..HubConfig::default() };
         let responses = published.responses(config, &everything());
         assert_eq!(Vec::from_iter(responses.iter().map(|it| (it.event_count(), it.is_stored()))), expected);
     }
@@ -177,8 +203,8 @@ fn only_a_large_revision_with_cold_previous_values_stays_in_the_store_and_takes_
     for (prev_kv, is_cold, held_bytes_max, expected) in [
         // Five events with their previous values fit, but not six.
         (true, true, 16_000, &[(1, false), (4, true), (1, false)][..]),
-        (true, false, 20_000, &[(6, false)]),
-        (false, true, 16_000, &[(6, false)]),
+        (true, false, 20_000, &[(1, false), (4, false), (1, false)]),
+        (false, true, 16_000, &[(1, false), (4, false), (1, false)]),
     ] {
         let disk = disk::MemDisk::new(1);
         let mut store = open(&disk, uncached());

@@ -7,6 +7,7 @@ use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 
 use super::fixture::{Fixture, Op, create, put};
+use crate::watch::watcher::Phase;
 use crate::watch::{Events, HubConfig, QueueMemory, ResponseKind, StreamId, StreamResponse};
 
 #[test]
@@ -251,7 +252,7 @@ fn a_queued_revision_outlasts_its_compaction_for_a_while() {
 }
 
 #[test]
-fn a_compaction_after_an_overflow_ends_only_the_watchers_that_have_missed_events() {
+fn after_an_overflow_only_the_watchers_that_have_missed_events_read_history() {
     let mut fixture = Fixture::new(HubConfig::default());
     let stream = fixture.open();
     for (key, end) in [("hot/", "hot0"), ("hot/7", ""), ("ho", "hot/"), ("quiet", ""), ("hou", "\0")] {
@@ -261,12 +262,9 @@ fn a_compaction_after_an_overflow_ends_only_the_watchers_that_have_missed_events
         fixture.apply(&[put(&format!("hot/{number}"), "v")]);
         fixture.publish();
     }
-    fixture.compact(11).unwrap();
-    fixture.publish();
     fixture.overflow();
-    fixture.sync();
-    let ended = fixture.drain(stream).into_iter().filter(|response| response.canceled);
-    assert_eq!(Vec::from_iter(ended.map(|response| response.watch_id)), [0, 1]);
+    let behind = fixture.hub.watchers.slots().iter().flatten().filter(|watcher| watcher.phase != Phase::Synced);
+    assert_eq!(Vec::from_iter(behind.map(|watcher| watcher.id)), [0, 1]);
 }
 
 #[test]

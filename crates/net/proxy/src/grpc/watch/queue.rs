@@ -17,8 +17,6 @@ use tonic::Status;
 
 use super::pieces::Pieces;
 
-/// A queue is full at this size, however much memory is free.
-const BYTES_MAX: usize = 16 << 20;
 /// The charge changes in steps of this size, so that small events rarely touch the ledger.
 const STEP_BYTES: usize = 4 << 10;
 
@@ -114,7 +112,7 @@ impl ResponseSender {
         shared: &Arc<SharedEvents>,
     ) -> Result<(), TrySendError<()>> {
         let permits = self.sender.try_reserve_many(responses.len())?;
-        if !self.memory.has_room(BYTES_MAX) {
+        if !self.memory.has_room() {
             return Err(TrySendError::Full(()));
         }
         for (permit, response) in permits.zip(responses) {
@@ -146,7 +144,7 @@ impl ResponseSender {
         drop(self.sender.reserve_many(self.sender.max_capacity() / 2).await);
         loop {
             let shrunk = self.memory.shrunk.notified();
-            if self.memory.has_room(BYTES_MAX / 2) {
+            if self.memory.has_room() {
                 return;
             }
             shrunk.await;
@@ -169,10 +167,11 @@ impl Place {
 }
 
 impl QueueMemory {
-    /// A short queue always has room, so a client that reads makes progress.
-    fn has_room(&self, bytes_max: usize) -> bool {
+    /// A short queue always has room, so a client that reads makes progress. Only the budget limits a long one, since a
+    /// compaction can cancel a paused watcher.
+    fn has_room(&self) -> bool {
         let bytes = self.totals.lock().0.bytes;
-        bytes <= SMALL_BYTES || bytes < bytes_max && self.account.has_room()
+        bytes <= SMALL_BYTES || self.account.has_room()
     }
 
     fn change(&self, size: Size, apply: fn(usize, usize) -> usize) {
