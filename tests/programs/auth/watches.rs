@@ -1,13 +1,16 @@
-//! What a change of its user's password does to an open watch.
+//! What happens to an open watch if its user's password changes, or authentication is switched on.
 
 use super::{Caller, add, enable, error_of, login};
-use crate::common::Server;
+use crate::common::{Server, get, until};
+use crate::proxies::Proxy;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use client::rpc::etcdserverpb::watch_client::WatchClient;
+use client::{Client, Config, Credentials, methods};
 use futures_util::{StreamExt, stream};
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
+use proto::v3lockpb::{LockRequest, UnlockRequest};
 use testkit::TempDir;
 use tonic::{Code, Streaming};
 
@@ -51,4 +54,50 @@ async fn the_same_password_keeps_a_watch_and_another_needs_a_login() {
     login(&server, "ann", "ann-pw").await.map(drop).expect_err("the old password is refused");
     let ann = login(&server, "ann", "another").await.expect("a login");
     assert_eq!(next_revision(&mut watch(&server, &ann, revision).await.1).await, revision);
+}
+
+fn client_of_ann(port: u16) -> Client {
+    let credentials = Some(Credentials { user: "ann".into(), password: "ann-pw".into() });
+    Client::new(Config { endpoints: vec![format!("127.0.0.1:{port}")], credentials, ..Config::default() })
+        .expect("valid")
+}
+
+#[tokio::test]
+async fn clients_with_a_password_resume_when_authentication_is_switched_on_and_others_get_no_event() {
+    let scratch = TempDir::new("enabled");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &["--bcrypt-cost=4"]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url()]).await;
+    let nobody = Caller::default();
+    add(&mut AuthClient::new(server.channel().await), &nobody, "ann", Type::Readwrite, ("key", "kez")).await;
+    let ann = client_of_ann(server.port);
+    let put = async || ann.call(&methods::PUT, PutRequest { key: "key".into(), ..Default::default() }).await;
+    let create = WatchCreateRequest { key: "key".into(), start_revision: 1, ..Default::default() };
+    let mut watches = [server.port, proxy.port].map(|port| client_of_ann(port).watch(create.clone()));
+    let mut all_get = async |put: PutResponse| {
+        for watch in &mut watches {
+            let events = watch.next().await.expect("no end").expect("no error").events;
+            let revisions = Vec::from_iter(events.iter().map(|event| event.kv.as_ref().expect("a key").mod_revision));
+            assert_eq!(revisions, [put.header.expect("a header").revision]);
+        }
+    };
+    all_get(put().await.expect("put")).await;
+    let (_, mut anonymous) = watch(&server, &nobody, 0).await;
+
+    let lock = |lease| LockRequest { name: "key".into(), lease };
+    for id in [1, 2] {
+        ann.call(&methods::LEASE_GRANT, LeaseGrantRequest { id, ttl: 600 }).await.expect("granted");
+    }
+    let key = ann.call(&methods::LOCK, lock(1)).await.expect("locked").key;
+    let waiter = client_of_ann(server.port);
+    let waiting = tokio::spawn(async move { waiter.call(&methods::LOCK, lock(2)).await });
+    until("the waiter's key", async || get(&mut server.kv().await, "key/2").await.kvs.pop()).await;
+
+    enable(&server).await;
+    all_get(put().await.expect("put")).await;
+    let end = anonymous.message().await.expect_err("the stream ends before the event");
+    assert_eq!(error_of(&end), (Code::Unavailable, "etcdserver: authentication has been enabled; log in"));
+    assert!(watch(&server, &nobody, 0).await.0.canceled);
+    ann.call(&methods::UNLOCK, UnlockRequest { key }).await.expect("unlocked");
+    assert_eq!(waiting.await.expect("no panic").expect("its turn").key, "key/2");
+    server.stop();
 }

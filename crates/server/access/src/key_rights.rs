@@ -27,6 +27,11 @@ pub struct WatchingUser {
 }
 
 impl WatchingUser {
+    /// Whether the caller was permitted to watch only because authentication was off.
+    pub fn is_anonymous(&self) -> bool {
+        self.name.is_empty()
+    }
+
     /// Whether the caller logged in with a password that has been changed since.
     pub fn has_old_password(&self, auth: &AuthStore) -> bool {
         let hashes = self.password_hash.as_ref().zip(auth.user(&self.name));
@@ -105,7 +110,7 @@ impl Credentials {
     /// meantime, so only its user is checked.
     pub async fn watch_on(&self, handle: &MemberHandle, watcher: &WatchingUser, key: &[u8], range_end: &[u8]) -> Check {
         let view = handle.view();
-        if watcher.name.is_empty() {
+        if watcher.is_anonymous() {
             return self.range(handle, &view, key, range_end).await;
         }
         let auth = view.auth();

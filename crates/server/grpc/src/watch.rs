@@ -136,11 +136,7 @@ impl Session {
             // While this reads the old epoch, no event that followed a permission change has reached the stream yet.
             while self.epoch != self.handle.shared.auth.guard.epoch() {
                 self.epoch = self.handle.shared.auth.guard.epoch();
-                if self.watcher.has_old_password(self.handle.view().auth()) {
-                    // With this code, clients connect again, log in, and resume their watches.
-                    return Err(Status::unavailable("etcdserver: the password has changed; log in again"));
-                }
-                recheck_permissions(&self.handle, &self.credentials, &self.watcher, &self.stream).await;
+                recheck_permissions(&self.handle, &self.credentials, &self.watcher, &self.stream).await?;
             }
             if let Some(output) = self.stream.next() {
                 failpoint::wait!(
@@ -206,18 +202,25 @@ impl Session {
     }
 }
 
-/// Cancels the watchers that the client may no longer read.
+/// Cancels the watchers that the client may no longer read. If a login may help, fails with `Unavailable` instead. With
+/// this code, clients open another stream, log in, and resume their watches.
 async fn recheck_permissions(
     handle: &MemberHandle,
     credentials: &Credentials,
     watcher: &WatchingUser,
     stream: &WatchStream,
-) {
-    for (id, key, range_end) in stream.watched() {
-        if let Err(refusal) = credentials.watch_on(handle, watcher, &key, &range_end).await {
-            stream.revoke(id, &go_error_text(&status(refusal)));
-        }
+) -> Result<(), Status> {
+    if watcher.has_old_password(handle.view().auth()) {
+        return Err(Status::unavailable("etcdserver: the password has changed; log in again"));
     }
+    for (id, key, range_end) in stream.watched() {
+        let Err(refusal) = credentials.watch_on(handle, watcher, &key, &range_end).await else { continue };
+        if watcher.is_anonymous() {
+            return Err(Status::unavailable("etcdserver: authentication has been enabled; log in"));
+        }
+        stream.revoke(id, &go_error_text(&status(refusal)));
+    }
+    Ok(())
 }
 
 /// The cancel reason of a watcher, in the text form of a Go gRPC error, with Go's name for the code.
