@@ -17,6 +17,7 @@ pub mod shortages;
 pub mod snapshot_pace;
 mod values;
 pub mod window;
+mod window_scale;
 
 use self::holdings::LeaseOwners;
 use self::readers::BulkReaders;

@@ -86,6 +86,18 @@ impl FairSemaphore {
         self.lock().accounts.len()
     }
 
+    /// Whether a request waits.
+    pub fn has_waiters(&self) -> bool {
+        !self.lock().turns.is_empty()
+    }
+
+    /// Changes the capacity. It must be enough for each request that waits.
+    pub fn set_capacity(&self, capacity: Capacity) {
+        let mut state = self.lock();
+        state.capacity = capacity;
+        state.grant();
+    }
+
     /// Takes an amount if it fits and no request of this caller waits.
     pub fn try_acquire(&self, caller: &CallerId, amount: u64) -> Option<Permit> {
         let mut state = self.lock();

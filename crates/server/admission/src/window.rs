@@ -1,10 +1,13 @@
 //! Divides the cluster's throughput fairly between callers. The queues in the cluster are first come, first served, so
 //! a caller's share is its fraction of the requests in progress. While several callers are active, each may therefore
-//! have only a limited number of requests in progress, its *window*. A single active caller has no limit.
+//! have only a limited number of requests in progress, its *window*. A single active caller has no limit, and the windows
+//! grow while that delays nobody ([`super::window_scale`]).
 
-use super::semaphore::{Capacity, FairSemaphore};
+use super::semaphore::{Capacity, FairSemaphore, Permit};
+use super::window_scale::{Sample, WindowScale};
 use fnv::FnvBuildHasher;
 use memory_budget::CallerId;
+use nonpoison::Mutex;
 use std::hash::BuildHasher;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
@@ -17,6 +20,7 @@ const SUMS_PER_WINDOW: u64 = 8;
 /// Amounts are in the units of [`super::request::Cost::units`]. The atomics only choose between the fast and the fair
 /// way, so a race between threads does no harm.
 pub struct Window {
+    /// The smallest size.
     size: u64,
     threads: Box<[ThreadCounts]>,
     /// As of the last sum.
@@ -26,7 +30,17 @@ pub struct Window {
     /// In milliseconds since `origin`; 0 while there is only one caller.
     shared_until: AtomicU64,
     origin: Instant,
-    pub shares: FairSemaphore,
+    shares: FairSemaphore,
+    /// Locked before `shares`.
+    scale: Mutex<WindowScale>,
+}
+
+/// A request's place in its caller's window, until it is dropped.
+pub struct Place<'a> {
+    window: &'a Window,
+    began: Instant,
+    units: u64,
+    _permit: Permit,
 }
 
 #[derive(Default)]
@@ -48,15 +62,16 @@ pub struct InProgress<'a> {
 impl Window {
     /// A size of 0 means no limit.
     pub fn new(size: u64, threads: usize) -> Window {
-        let size = if size == 0 { u64::MAX } else { size };
+        let (size, origin) = (if size == 0 { u64::MAX } else { size }, Instant::now());
         Window {
             size,
             threads: (0..threads).map(|_| ThreadCounts::default()).collect(),
             is_crowded: AtomicBool::new(false),
             last_caller: AtomicU64::new(0),
             shared_until: AtomicU64::new(0),
-            origin: Instant::now(),
+            origin,
             shares: FairSemaphore::new(Capacity::PerCaller(size)),
+            scale: Mutex::new(WindowScale::new(size, origin)),
         }
     }
 
@@ -76,7 +91,7 @@ impl Window {
         InProgress { counts, units, is_crowded }
     }
 
-    /// Notes a request that found the window crowded. Returns whether it needs a permit of [`Window::shares`]. The
+    /// Notes a request that found the window crowded. Returns whether it needs a [`Place`]. The
     /// clock is read only if there are several callers.
     pub fn is_shared(&self, caller: &CallerId, now: impl FnOnce() -> Instant) -> bool {
         let (hash, last) = (FnvBuildHasher::default().hash_one(caller), self.last_caller.load(Relaxed));
@@ -95,6 +110,35 @@ impl Window {
         let is_shared = has_changed || self.shares.callers() > 1;
         self.shared_until.store(if is_shared { now + SHARED_MILLIS } else { 0 }, Relaxed);
         is_shared
+    }
+
+    /// `None` if the caller's window is full.
+    pub fn try_place(&self, caller: &CallerId, units: u64) -> Option<Place<'_>> {
+        let units = self.counted(units);
+        let permit = self.shares.try_acquire(caller, units)?;
+        Some(Place { window: self, began: Instant::now(), units, _permit: permit })
+    }
+
+    /// Waits until the caller's window has room. Cancel-safe.
+    pub async fn place(&self, caller: &CallerId, units: u64) -> Place<'_> {
+        let units = self.counted(units);
+        let permit = self.shares.acquire(caller, units).await;
+        Place { window: self, began: Instant::now(), units, _permit: permit }
+    }
+
+    /// A request must fit even if the windows shrink while it waits.
+    fn counted(&self, units: u64) -> u64 {
+        units.min(self.size)
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let (Window { scale, shares, .. }, ended) = (self.window, Instant::now());
+        let mut scale = scale.lock();
+        if scale.note(Sample { began: self.began, ended, units: self.units }, || shares.has_waiters()) {
+            shares.set_capacity(Capacity::PerCaller(scale.size()));
+        }
     }
 }
 

@@ -54,7 +54,7 @@ flags! {
     OVERLOAD_ACTION: Choice(&["wait", "refuse"]) { name: "overload-action", default: "wait", since: "own", key: Key::Same, status: Supported, section: Section::Member,
         help: "What happens if a request exceeds the memory budget or a limit under /quorate/limits/.\nWith 'wait', it waits until its timeout. With 'refuse', it fails at once with \"too many requests\"." },
     FAIR_SHARE_REQUESTS: Uint { name: "fair-share-requests", default: "128", since: "own", key: Key::Same, status: Supported, section: Section::Member,
-        help: "Maximum number of writes, and of linearizable ranges, in progress for one caller; 0 means no limit.\nIt applies only while other callers are active. Further requests wait." },
+        help: "Number of writes, and of linearizable ranges, that one caller may always have in progress; 0 means no limit.\nFurther requests wait only while they would delay other callers." },
     SNAPSHOT_SEND_RATE: Text { name: "snapshot-send-rate", default: "128MiB", since: "own", key: Key::Same, status: Supported, section: Section::Member,
         help: "Maximum bytes per second for sending snapshots while clients write; at least 16MiB, or 0 for no limit.\nAll clients share this rate. All other members share the same rate again." },
     GRPC_KEEPALIVE_MIN_TIME: Duration { name: "grpc-keepalive-min-time", default: "5s", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,

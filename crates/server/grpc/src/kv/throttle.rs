@@ -7,7 +7,7 @@ use admission::request::{Cost, KvRequest, kept_value_len};
 use admission::rules::{Rules, has_only_limit_keys};
 use admission::semaphore::Permit;
 use admission::shortages::Cause;
-use admission::window::{InProgress, Window};
+use admission::window::{InProgress, Place, Window};
 use config::OverloadAction;
 use httpserver::ConnectionState;
 use member::failure::Failure;
@@ -90,7 +90,7 @@ impl Admitted {
 /// A request's part of its caller's window, until it is dropped.
 pub struct Share<'a> {
     _in_progress: InProgress<'a>,
-    _permit: Option<Box<Permit>>,
+    _place: Option<Box<Place<'a>>>,
 }
 
 impl<'a> Origin<'a> {
@@ -287,21 +287,21 @@ impl<'a> Origin<'a> {
     async fn share(self, window: &'a Window, units: u64) -> Result<Share<'a>, Failure> {
         let in_progress = window.enter(self.handle.number, units);
         let caller = in_progress.is_crowded.then(|| self.caller());
-        let permit = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
+        let place = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
             Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units)).await?)),
             None => None,
         };
-        Ok(Share { _in_progress: in_progress, _permit: permit })
+        Ok(Share { _in_progress: in_progress, _place: place })
     }
 
-    async fn wait_for_window(self, window: &Window, caller: CallerId, units: u64) -> Result<Permit, Failure> {
-        if let Some(permit) = window.shares.try_acquire(&caller, units) {
-            return Ok(permit);
+    async fn wait_for_window(self, window: &'a Window, caller: CallerId, units: u64) -> Result<Place<'a>, Failure> {
+        if let Some(place) = window.try_place(&caller, units) {
+            return Ok(place);
         }
         let shared = &self.handle.shared;
         let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits, &self.peer.account);
         // Without a leader nothing moves, and the request must fail as it would have without the wait.
-        let acquiring = timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units));
+        let acquiring = timeout(shared.settings.limits.request_timeout, window.place(&caller, units));
         acquiring.await.map_err(|_| ClientError::Timeout.into())
     }
 }
