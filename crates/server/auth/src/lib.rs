@@ -3,6 +3,7 @@
 //!
 //! The applier reports changes ([`Guard::take_effect`], [`Guard::settle`]); client threads look up callers.
 
+mod check_times;
 mod error;
 mod guard;
 mod jwt;

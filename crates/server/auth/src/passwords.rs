@@ -3,8 +3,9 @@
 //! Any number of logins may wait. Each waits within its own call, which the memory budget counts, and leaves nothing
 //! behind if that call ends. Logins take turns, so that an attacker who guesses passwords delays others by only a few
 //! checks: one user name gets at most half of the threads, and for each name, each address has only one login in the
-//! queue.
+//! queue. The login of an unknown user takes its turns too, but then sleeps instead of running bcrypt.
 
+use super::check_times::CheckTimes;
 use super::password_cache::{Mark, PasswordCache};
 use super::random::Random;
 use super::shared_by_key::SharedByKey;
@@ -14,11 +15,12 @@ use state::auth::{User, password};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 use telemetry::logging;
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// All users that do not exist take their turns under this name, which no real user has.
-const UNKNOWN_USER: &str = "";
+/// The length of a bcrypt hash. Any other text is refused at once, which says nothing about the time of a check.
+const HASH_BYTES: usize = 60;
 
 /// A caller's claim to be a user.
 #[derive(Clone, Copy)]
@@ -29,20 +31,29 @@ pub struct Login<'a> {
     pub address: Option<IpAddr>,
 }
 
+/// Whose password a login is checked against.
+#[derive(Clone, Copy)]
+enum Subject<'a> {
+    Known(&'a User),
+    Unknown,
+}
+
 /// Runs bcrypt, and caches verified passwords.
 pub struct Passwords {
     /// A permit for each check that may run.
     threads: Arc<Semaphore>,
     threads_per_name: usize,
     /// All semaphores and locks serve their waiters in order. The value of a name is shared with its running checks.
-    name_turns: SharedByKey<String, Arc<Semaphore>>,
-    address_turns: SharedByKey<(String, Option<IpAddr>), Mutex<()>>,
+    /// Names are kept as marks, since those of unknown users can have any length.
+    name_turns: SharedByKey<Mark, Arc<Semaphore>>,
+    address_turns: SharedByKey<(Mark, Option<IpAddr>), Mutex<()>>,
     /// If many clients log in with the same name and password, one check serves all.
     outcomes: SharedByKey<Mark, OnceCell<Result<(), ClientError>>>,
     verified: Arc<PasswordCache>,
+    check_times: Arc<nonpoison::Mutex<CheckTimes>>,
     random: Random,
     cost: u32,
-    /// A placeholder for users that do not exist.
+    /// Stands in for a user that does not exist if no check has been timed lately.
     unknown_user: User,
 }
 
@@ -60,6 +71,7 @@ impl Passwords {
             address_turns: SharedByKey::default(),
             outcomes: SharedByKey::default(),
             verified: Arc::new(PasswordCache::new(&random)),
+            check_times: Arc::default(),
             random,
             cost,
             unknown_user: unknown_user(cost),
@@ -79,7 +91,7 @@ impl Passwords {
 
     /// Verifies a user's password.
     pub async fn verify(&self, login: Login<'_>, user: &User) -> Result<(), ClientError> {
-        let outcome = self.verify_as(login.name, login, user).await;
+        let outcome = self.verify_as(login, Subject::Known(user)).await;
         if outcome == Err(ClientError::AuthFailed) {
             logging::info("invalid password", &[("user-name", login.name.into())]);
         }
@@ -89,10 +101,22 @@ impl Passwords {
     /// The error for a user that does not exist. It takes as long as a wrong password, so that response times do not
     /// reveal which users exist.
     pub async fn refuse(&self, login: Login<'_>) -> ClientError {
-        self.verify_as(UNKNOWN_USER, login, &self.unknown_user).await.err().unwrap_or(ClientError::AuthFailed)
+        self.verify_as(login, Subject::Unknown).await.err().unwrap_or(ClientError::AuthFailed)
     }
 
-    async fn verify_as(&self, turn_name: &str, login: Login<'_>, user: &User) -> Result<(), ClientError> {
+    fn user_of<'a>(&'a self, subject: Subject<'a>) -> &'a User {
+        match subject {
+            Subject::Known(user) => user,
+            Subject::Unknown => &self.unknown_user,
+        }
+    }
+
+    fn mark_of_name(&self, name: &str) -> Mark {
+        self.verified.mark(name, b"", "")
+    }
+
+    async fn verify_as(&self, login: Login<'_>, subject: Subject<'_>) -> Result<(), ClientError> {
+        let user = self.user_of(subject);
         if user.has_no_password() {
             return Err(ClientError::NoPasswordUser);
         }
@@ -101,23 +125,14 @@ impl Passwords {
             return Ok(());
         }
         // Boxed, so that the calls that find their password in the cache stay small.
-        *self
-            .outcomes
-            .get(mark, OnceCell::new)
-            .get_or_init(|| Box::pin(self.check_in_turn(turn_name, login, user, mark)))
-            .await
+        *self.outcomes.get(mark, OnceCell::new).get_or_init(|| Box::pin(self.check_in_turn(login, subject, mark))).await
     }
 
-    async fn check_in_turn(
-        &self,
-        turn_name: &str,
-        login: Login<'_>,
-        user: &User,
-        mark: Mark,
-    ) -> Result<(), ClientError> {
-        let address_turns = self.address_turns.get((turn_name.to_owned(), login.address), Mutex::default);
+    async fn check_in_turn(&self, login: Login<'_>, subject: Subject<'_>, mark: Mark) -> Result<(), ClientError> {
+        let name = self.mark_of_name(login.name);
+        let address_turns = self.address_turns.get((name, login.address), Mutex::default);
         let address_turn = address_turns.lock().await;
-        let name_turns = self.name_turns.get(turn_name.to_owned(), || Arc::new(Semaphore::new(self.threads_per_name)));
+        let name_turns = self.name_turns.get(name, || Arc::new(Semaphore::new(self.threads_per_name)));
         let name_turn = acquire(&name_turns).await;
         let thread = self.free_thread().await;
         drop(address_turn);
@@ -125,14 +140,28 @@ impl Passwords {
         if self.verified.contains(&mark) {
             return Ok(());
         }
-        let (user, password, verified) = (user.clone(), login.password.to_owned(), self.verified.clone());
+        let pause = match subject {
+            Subject::Known(_) => None,
+            Subject::Unknown => self.check_times.lock().pick(Instant::now(), self.random.bytes::<1>()[0]),
+        };
+        if let Some(pause) = pause {
+            drop(thread);
+            tokio::time::sleep(pause).await;
+            return Err(ClientError::AuthFailed);
+        }
+        let (user, password) = (self.user_of(subject).clone(), login.password.to_owned());
+        let (verified, check_times, began) = (self.verified.clone(), self.check_times.clone(), Instant::now());
         let check = move || {
             let _name_turn = name_turn;
             // The result is kept even if the caller has given up, so that its next attempt succeeds.
-            password::verify(&user, &password).map(|()| verified.insert(mark))
+            outcome.map(|()| verified.insert(mark))
         };
         run(thread, check).await
     }
+            let outcome = password::verify(&user, &password);
+            if user.stored.password.len() == HASH_BYTES {
+                check_times.lock().note(Instant::now(), began.elapsed());
+            }
 
     async fn free_thread(&self) -> OwnedSemaphorePermit {
         acquire(&self.threads).await
@@ -212,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unknown_user_costs_a_check_too() {
+    async fn the_first_unknown_user_is_checked_to_learn_how_long_that_takes() {
         let passwords = with_one_thread();
         let form = user("x").stored.password.len();
         assert_eq!(
@@ -230,6 +259,21 @@ mod tests {
     #[tokio::test]
     async fn a_crowd_waits_and_is_served() {
         let (passwords, user) = (with_one_thread(), user("secret"));
+        assert!(passwords.check_times.lock().pick(Instant::now(), 0).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unknown_users_wait_as_long_as_a_check_takes_without_a_thread() {
+        let (passwords, check) = (with_one_thread(), std::time::Duration::from_secs(7));
+        passwords.check_times.lock().note(Instant::now(), check);
+        let began = tokio::time::Instant::now();
+        let refuse = async |name, guess| {
+            assert_eq!(passwords.refuse(login(name, guess, 1)).await, ClientError::AuthFailed);
+            assert_eq!(passwords.threads.available_permits(), 1);
+            began.elapsed()
+        };
+        let took = tokio::join!(biased; refuse("nobody", "a"), refuse("nobody", "b"), refuse("other", "a"));
+        assert_eq!(took, (check, 2 * check, check), "guesses for one name take turns, as for a user that exists");
         let names = Vec::from_iter((0..200).map(|number| format!("agent{number}")));
         let logins = names.iter().map(|name| passwords.verify(login(name, "secret", 1), &user));
         assert_eq!(futures_util::future::join_all(logins).await, vec![Ok(()); names.len()]);
@@ -244,7 +288,8 @@ mod tests {
         let mut turns_left = Vec::new();
         for login in &mut logins {
             assert!(poll!(login).is_pending());
-            turns_left.push(passwords.name_turns.get("ann".to_owned(), || unreachable!()).available_permits());
+            turns_left
+                .push(passwords.name_turns.get(passwords.mark_of_name("ann"), || unreachable!()).available_permits());
         }
         assert_eq!(turns_left, [1, 0, 0]);
     }
