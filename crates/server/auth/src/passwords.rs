@@ -153,15 +153,15 @@ impl Passwords {
         let (verified, check_times, began) = (self.verified.clone(), self.check_times.clone(), Instant::now());
         let check = move || {
             let _name_turn = name_turn;
+            let outcome = password::verify(&user, &password);
+            if user.stored.password.len() == HASH_BYTES {
+                check_times.lock().note(Instant::now(), began.elapsed());
+            }
             // The result is kept even if the caller has given up, so that its next attempt succeeds.
             outcome.map(|()| verified.insert(mark))
         };
         run(thread, check).await
     }
-            let outcome = password::verify(&user, &password);
-            if user.stored.password.len() == HASH_BYTES {
-                check_times.lock().note(Instant::now(), began.elapsed());
-            }
 
     async fn free_thread(&self) -> OwnedSemaphorePermit {
         acquire(&self.threads).await
@@ -254,11 +254,6 @@ mod tests {
         assert!(poll!(&mut refusal).is_pending());
         drop(busy);
         assert_eq!(refusal.await, ClientError::AuthFailed);
-    }
-
-    #[tokio::test]
-    async fn a_crowd_waits_and_is_served() {
-        let (passwords, user) = (with_one_thread(), user("secret"));
         assert!(passwords.check_times.lock().pick(Instant::now(), 0).is_some());
     }
 
@@ -274,6 +269,11 @@ mod tests {
         };
         let took = tokio::join!(biased; refuse("nobody", "a"), refuse("nobody", "b"), refuse("other", "a"));
         assert_eq!(took, (check, 2 * check, check), "guesses for one name take turns, as for a user that exists");
+    }
+
+    #[tokio::test]
+    async fn a_crowd_waits_and_is_served() {
+        let (passwords, user) = (with_one_thread(), user("secret"));
         let names = Vec::from_iter((0..200).map(|number| format!("agent{number}")));
         let logins = names.iter().map(|name| passwords.verify(login(name, "secret", 1), &user));
         assert_eq!(futures_util::future::join_all(logins).await, vec![Ok(()); names.len()]);
