@@ -450,6 +450,23 @@ def flags_of_an_emergency_stay(c: Cluster) -> None:
 
 
 @fault
+def etcd_has_stored_an_empty_password(c: Cluster) -> None:
+    def post(call: str) -> str:
+        return fetch(f"{c.servers[1].client}/v3/auth/{call}", {"name": "ann"})
+
+    c.launch(1, size=1, programs=c.reference).ready()
+    post("user/add")
+    c.servers[1].stop()
+    c.launch(1, size=1).ready()
+    c.expect("empty-password", "ann")
+    for command in "user add root:secret", "auth enable":
+        c.ctl(*command.split())
+    check('"token"' in post("authenticate"), "the stored password works until it is changed")
+    c.ctl("--user=root:secret", "auth", "disable")
+    c.ctl("user", "passwd", "ann", "--interactive=false", text="new\n")
+
+
+@fault
 def password_for_joining_is_stale(c: Cluster) -> None:
     file = c.folder / "password"
     file.write_text("old\n")

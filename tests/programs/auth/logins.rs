@@ -1,7 +1,9 @@
 //! Logins and tokens: requirements, expiry and revocation.
 
 use super::{BAD_TOKEN, Caller, DENIED, NO_CREDENTIALS, add, enable, error_of, login};
-use crate::common::Server;
+use crate::common::{Server, http, until};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::authpb::UserAddOptions;
@@ -138,4 +140,36 @@ async fn permission_changes_take_effect_immediately() {
     assert_eq!(error_of(&kv.range(bob.ask(get("b1"))).await.expect_err("revoked")), DENIED);
     let get_self = AuthUserGetRequest { name: "bob".into() };
     auth.user_get(bob.ask(get_self)).await.expect("about oneself");
+}
+
+#[tokio::test]
+async fn no_call_stores_an_empty_password() {
+    const EMPTY: (Code, &str) =
+        (Code::InvalidArgument, "etcdserver: password is empty; give one, or add the user with the option no_password");
+    // What crypt(3) gives for the passwords "" and "new".
+    let of_empty = STANDARD.encode("$2a$04$abcdefghijklmnopqrstuubyCG3zY1GIXMyxfivm.ClDiInHzxjiq");
+    let of_new = STANDARD.encode("$2a$04$abcdefghijklmnopqrstuusf96eeUQLgQWR72RBesvIE8CjOJNM9O");
+    for (version, takes_hashes) in [("--compat-version=3.7", true), ("--compat-version=3.4", false)] {
+        let scratch = TempDir::new("empty");
+        let server = Server::start(&scratch.path().join("m1.etcd"), &["--bcrypt-cost=4", version]).await;
+        until("the cluster version", async || {
+            (!http(server.port, "GET", "/version").1.contains("not_decided")).then_some(())
+        })
+        .await;
+        let (root, mut auth) = (enable(&server).await, AuthClient::new(server.channel().await));
+        let change = |password: &str, hashed_password| {
+            root.ask(AuthUserChangePasswordRequest { name: "root".into(), password: password.into(), hashed_password })
+        };
+        for (password, hashed_password) in [("", String::new()), ("\0", String::new()), ("", of_empty.clone())] {
+            let refusal = auth.user_change_password(change(password, hashed_password.clone())).await;
+            assert_eq!(error_of(&refusal.expect_err("empty")), EMPTY);
+            let add =
+                AuthUserAddRequest { name: "ann".into(), password: password.into(), hashed_password, options: None };
+            assert_eq!(error_of(&auth.user_add(root.ask(add)).await.expect_err("empty")), EMPTY);
+        }
+        assert_eq!(auth.user_change_password(change("", of_new.clone())).await.is_ok(), takes_hashes);
+        login(&server, "root", if takes_hashes { "new" } else { "root-pw" }).await.expect("a login");
+        assert_eq!(error_of(&login(&server, "root", "").await.err().expect("refused")), FAILED);
+        server.stop();
+    }
 }

@@ -84,7 +84,7 @@ fn rights() -> Vec<Line> {
             )
         },
         Line {
-            stdin: "bertpw\n",
+            stdin: "bert pw\r\n",
             ..shows("etcdctl --user root:rootpw user add bert --interactive=false", "User bert created\n")
         },
         by_root("etcdctl --user root:rootpw user grant-role ann team", "Role team is granted to user ann\n"),
@@ -98,7 +98,7 @@ fn rights() -> Vec<Line> {
         fails("etcdctl --user ann:annpw get log", DENIED, 1),
         fails("etcdctl --user ann:annpw put team0 x", DENIED, 1),
         fails("etcdctl --user ann:annpw get team/ --from-key", DENIED, 1),
-        fails("etcdctl --user bert:bertpw get team/config", DENIED, 1),
+        fails("etcdctl --user 'bert:bert pw' get team/config", DENIED, 1),
         fails("etcdctl --user ann:annpw user list", DENIED, 1),
         by_root(
             "etcdctl --user root:rootpw role revoke-permission team team/ --prefix",
@@ -180,6 +180,34 @@ fn a_lost_root_password_is_replaced_as_documented() {
     let replaced = shell(&printed("give root a new").join("\n"), &["found\n", "found\n"], &config.url());
     assert!(replaced.ends_with("Password updated\r\n"), "{replaced}");
     assert!(shell("etcdctl --user root:found user list", &[], &config.url()).contains("root"));
+    server.stop().expect("the server ends");
+}
+
+#[test]
+fn a_variable_that_is_not_set_opens_no_user() {
+    const EMPTY: &str = "Error: empty password on standard input\n";
+    let scratch = TempDir::new("unset");
+    let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), free_ports(2))
+        .with(["--bcrypt-cost", "4"]);
+    let server = config.start().expect("a server");
+    let for_root = "Error: empty password for root; give one, or use --no-password for a certificate\n";
+    for line in [
+        fails("echo $UNSET | etcdctl user add root --interactive=false", EMPTY, 128),
+        fails("etcdctl user add root:$UNSET", for_root, 128),
+        shows("etcdctl user add ann:$UNSET", "User ann created\n"),
+        shows("etcdctl user add root:pw", "User root created\n"),
+        fails("echo $UNSET | etcdctl user passwd root --interactive=false", EMPTY, 128),
+        shows("etcdctl auth enable", "Authentication Enabled\n"),
+        fails("etcdctl --user ann:guess get k 2>&1 | grep -o -m1 'no password user' >&2", "no password user\n", 0),
+        // The time until the password arrives is not part of the timeout.
+        shows(
+            "(sleep 6; echo late) | etcdctl --user root:pw user passwd root --interactive=false",
+            "Password updated\n",
+        ),
+    ] {
+        let seen = run(&line, &config.url());
+        assert_eq!(seen, (line.exit.into(), line.out.to_owned(), line.err.to_owned()), "{}", line.line);
+    }
     server.stop().expect("the server ends");
 }
 

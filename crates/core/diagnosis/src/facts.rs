@@ -72,6 +72,7 @@ pub fn remove_names(cluster: &mut ClusterFacts) {
         facts.store.iter_mut().for_each(|store| store.history.truncate(1));
         facts.shortages.iter_mut().for_each(|shortage| shortage.name.clear());
         facts.episodes.iter_mut().for_each(|episode| episode.detail.clear());
+        facts.passwords.iter_mut().for_each(|passwords| passwords.empty_users.clear());
         if let Some(services) = &mut facts.services {
             services.down_names.clear();
             services.invalid_names.clear();

@@ -15,6 +15,7 @@ mod load;
 mod members;
 mod moves;
 mod network;
+mod passwords;
 mod past;
 mod readiness;
 mod records;
@@ -37,7 +38,7 @@ use proto::reports::{ClusterFacts, MemberReadiness};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
-const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 14] = [
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 15] = [
     conflicts::check,
     damage::check,
     certificates::check,
@@ -47,6 +48,7 @@ const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 14] = [
     space::check,
     requests::check,
     records::check,
+    passwords::check,
     setup::check,
     load::check,
     clients::check,
@@ -67,6 +69,7 @@ pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
         unchecked: [
             unchecked(&cluster),
             requests::unchecked(&cluster).into_iter().chain(damage::unchecked(&cluster)).collect(),
+            passwords::unchecked(&cluster).into_iter().collect(),
             facts.untried.clone(),
         ]
         .concat(),

@@ -89,6 +89,11 @@ impl Passwords {
         run(self.free_thread().await, hash).await
     }
 
+    /// Whether a hash that a client has sent for an entry is that of the empty password.
+    pub async fn is_hash_of_empty(&self, hashed: String) -> Result<bool, ClientError> {
+        run(self.free_thread().await, move || Ok(password::is_hash_of_empty(&hashed))).await
+    }
+
     /// Verifies a user's password.
     pub async fn verify(&self, login: Login<'_>, user: &User) -> Result<(), ClientError> {
         let outcome = self.verify_as(login, Subject::Known(user)).await;

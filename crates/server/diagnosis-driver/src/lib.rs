@@ -2,6 +2,7 @@
 //! sent until the facts are requested. The work runs on the thread of the peer protocol, so that busy clients don't
 //! make a link look slow.
 
+mod empty_passwords;
 mod files;
 mod history;
 mod join_password;
@@ -63,6 +64,7 @@ pub struct Doctor {
     peer_urls: Vec<String>,
     forces_new_cluster: bool,
     join_password: join_password::JoinPassword,
+    empty_passwords: empty_passwords::EmptyPasswords,
     latencies: latencies::Latencies,
     trend: trend::Trend,
     files: files::Files,
@@ -114,6 +116,7 @@ impl Doctor {
             peer_urls: peer_urls.map(ToString::to_string).collect(),
             forces_new_cluster,
             join_password: join_password::JoinPassword::new(config),
+            empty_passwords: empty_passwords::EmptyPasswords::default(),
             latencies: latencies::Latencies::new(config, member),
             trend: trend::Trend::default(),
             files: files::Files::new(config, member, certificates, integrity.clone()),

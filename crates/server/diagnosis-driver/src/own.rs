@@ -48,13 +48,15 @@ impl Doctor {
             }
         };
         let (moved_to, has_stale_password) = (self.moved_to(&others), self.join_password.is_stale(member));
-        let (links, files, store, probes, moved_to, has_stale_password) = tokio::join!(
+        let passwords = self.empty_passwords.facts(member);
+        let (links, files, store, probes, moved_to, has_stale_password, passwords) = tokio::join!(
             links.clone(),
             self.files_for(proof, &others),
             self.store(),
             probes,
             moved_to,
-            has_stale_password
+            has_stale_password,
+            passwords
         );
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
@@ -114,6 +116,7 @@ impl Doctor {
             moved_to,
             forces_new_cluster: files.forces_new_cluster.unwrap_or(self.forces_new_cluster),
             has_stale_password,
+            passwords: Some(passwords),
             is_in_memory: files.is_in_memory,
             write_latency,
             read_latency,

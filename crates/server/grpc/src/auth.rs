@@ -1,5 +1,6 @@
 //! The Auth service. Permissions are checked when an entry is applied. Passwords leave this module hashed, unless a
-//! member of the cluster is older than 3.5 and can't read hashes from entries.
+//! member of the cluster is older than 3.5 and can't read hashes from entries. An empty password is refused here and not
+//! at apply, because etcd proposes and applies it.
 
 use super::call::admission::admit;
 use access::Credentials;
@@ -13,7 +14,7 @@ use state::auth::password;
 use state::{ApplyResponse, Version};
 use telemetry::logging;
 use telemetry::metrics::Op;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 #[derive(Clone)]
 pub struct AuthService {
@@ -77,17 +78,38 @@ impl AuthService {
     }
 
     /// The password and hash to put into an entry: only the hash, unless the cluster version is below 3.5.
-    async fn password_for_entry(&self, name: &str, password: String) -> Result<(String, String), ClientError> {
-        let predates_hashes = |cluster: Version| cluster < Version::V3_5;
-        if self.handle.view().versions().cluster.is_some_and(predates_hashes) {
+    async fn password_for_entry(&self, name: &str, password: String) -> Result<(String, String), Failure> {
+        if password::is_empty(&password) {
+            return Err(empty_password());
+        }
+        if self.predates_hashes() {
             if password.len() > password::BYTES_MAX {
-                return Err(ClientError::PasswordTooLong);
+                return Err(ClientError::PasswordTooLong.into());
             }
             return Ok((password, String::new()));
         }
         let user = self.handle.view().auth().user(name).cloned();
         Ok((String::new(), self.handle.shared.auth.passwords.hash(password, user).await?))
     }
+
+    /// Refuses a hash that a client sends in place of a password if the user would end up with the empty one. Members of
+    /// 3.4 ignore the hash, and take the password.
+    async fn check_hash(&self, hashed: &str) -> Result<(), Failure> {
+        let passwords = &self.handle.shared.auth.passwords;
+        if self.predates_hashes() || passwords.is_hash_of_empty(hashed.to_owned()).await? {
+            return Err(empty_password());
+        }
+        Ok(())
+    }
+
+    fn predates_hashes(&self) -> bool {
+        self.handle.view().versions().cluster.is_some_and(|cluster| cluster < Version::V3_5)
+    }
+}
+
+fn empty_password() -> Failure {
+    let text = "etcdserver: password is empty; give one, or add the user with the option no_password";
+    Failure::Refused(Code::InvalidArgument, text.to_owned())
 }
 
 /// Proposes a request, and completes the header of the response.
@@ -158,9 +180,9 @@ impl AuthService {
         credentials.manage_users(&self.handle).await.map_err(status)?;
         let password = std::mem::take(&mut user.password);
         user.hashed_password.clear();
-        if !user.options.is_some_and(|options| options.no_password) {
-            (user.password, user.hashed_password) =
-                self.password_for_entry(&user.name, password).await.map_err(status)?;
+        // An entry without a name adds nobody, and that error comes first.
+        if !user.name.is_empty() && !user.options.is_some_and(|options| options.no_password) {
+            (user.password, user.hashed_password) = self.password_for_entry(&user.name, password).await?;
         }
         proposed!(self, credentials, AuthUserAdd, auth_user_add, user)
     }
@@ -172,11 +194,12 @@ impl AuthService {
         let credentials = admit(&self.handle, &request)?;
         let mut change = request.into_inner();
         credentials.manage_users(&self.handle).await.map_err(status)?;
-        // As in etcd, an empty password keeps the hash that the request carries, which may be none.
-        if !change.password.is_empty() {
+        // As in etcd, a hash counts only in place of a password.
+        if change.password.is_empty() && !change.hashed_password.is_empty() {
+            self.check_hash(&change.hashed_password).await?;
+        } else {
             let password = std::mem::take(&mut change.password);
-            (change.password, change.hashed_password) =
-                self.password_for_entry(&change.name, password).await.map_err(status)?;
+            (change.password, change.hashed_password) = self.password_for_entry(&change.name, password).await?;
         }
         proposed!(self, credentials, AuthUserChangePassword, auth_user_change_password, change)
     }

@@ -32,10 +32,9 @@ pub fn read_password(prompt: &str) -> Result<String, Exit> {
     Err(Exit::silent(INTERRUPTED))
 }
 
-/// Reads the first word of a line from standard input, without a prompt.
-pub fn read_word() -> Result<String, Exit> {
-    let line = read_line().map_err(|error| Exit::error(format!("the password cannot be read: {error}")))?;
-    Ok(line.split_whitespace().next().unwrap_or_default().to_owned())
+/// Reads a whole line from standard input, without a prompt.
+pub fn read_piped_password() -> Result<String, Exit> {
+    read_line().map_err(|error| Exit::error(format!("the password cannot be read: {error}")))
 }
 
 fn read_line() -> io::Result<String> {

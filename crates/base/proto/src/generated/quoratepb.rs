@@ -673,6 +673,18 @@ pub mod member_facts {
         }
     }
 }
+/// The users as whom anybody can log in, because their password is empty.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PasswordFacts {
+    #[prost(int64, tag = "1")]
+    pub empty_count: i64,
+    /// The first of them. Only root sees the names.
+    #[prost(string, repeated, tag = "2")]
+    pub empty_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of users whose password the member has yet to check.
+    #[prost(int64, tag = "3")]
+    pub unchecked_count: i64,
+}
 /// How long the requests of clients take at a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LatencyFacts {

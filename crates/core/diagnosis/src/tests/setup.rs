@@ -70,3 +70,21 @@ fn a_leader_whose_new_certificate_is_refused_still_leads() {
     };
     assert_eq!([link_facts::Cause::OtherCertificate, link_facts::Cause::Unknown].map(lacks_leader), [false, true]);
 }
+
+#[test]
+fn empty_passwords_count_as_the_newest_member_has_them_and_only_root_sees_the_names() {
+    let open = proto::quoratepb::PasswordFacts { empty_count: 3, empty_users: vec!["a b".into()], unchecked_count: 2 };
+    let mut cluster = healthy();
+    cluster.facts[1].passwords = Some(open);
+    let diagnosis = diagnose(&cluster);
+    let [finding] = &diagnosis.findings[..] else { panic!("{diagnosis:?}") };
+    assert_eq!((finding.critical, &*finding.title), (true, "The password of 3 users is empty"));
+    assert_eq!(finding.evidence, "A login without a password works for a b, and 2 more.");
+    assert_eq!(finding.commands, ["etcdctl user passwd -- 'a b'"]);
+    assert_eq!(diagnosis.unchecked, ["whether the password of 2 users is empty (the check is still running)"]);
+    crate::facts::remove_private(&mut cluster);
+    assert_eq!(diagnose(&cluster).findings[0].evidence, "Only root can see the names.");
+    cluster.facts[0].passwords = Some(Default::default());
+    cluster.facts[0].applied_index += 1;
+    assert_eq!(diagnose(&cluster).findings, []);
+}

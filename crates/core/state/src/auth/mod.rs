@@ -97,6 +97,11 @@ impl AuthStore {
         self.users.get(name).map(Arc::as_ref)
     }
 
+    /// All users with their names, in the order of these.
+    pub fn users(&self) -> impl Iterator<Item = (&str, &User)> {
+        self.users.iter().map(|(name, user)| (&**name, &**user))
+    }
+
     /// A role by name.
     pub fn role(&self, name: &str) -> Option<&authpb::Role> {
         self.roles.get(name).map(Arc::as_ref)

@@ -99,6 +99,18 @@ pub fn unchanged_hash_for_entry(user: &User, password: &str, cost: u32) -> Optio
     is_unchanged.then(|| STANDARD.encode(&user.stored.password))
 }
 
+/// Whether a login without a password would match this one. bcrypt repeats a password with a NUL after it, so NULs alone count
+/// as nothing.
+pub fn is_empty(password: &str) -> bool {
+    password.bytes().all(|byte| byte == 0)
+}
+
+/// Whether a `hashedPassword` is that of the empty password. Slow by design.
+pub fn is_hash_of_empty(hashed: &str) -> bool {
+    let user = |hash: Vec<u8>| User::new(proto::authpb::User { password: hash.into(), ..Default::default() });
+    from_entry(hashed).is_some_and(|hash| verify(&user(hash), "").is_ok())
+}
+
 /// Decodes `hashedPassword`; `None` if it is not valid base64.
 pub(crate) fn from_entry(hashed: &str) -> Option<Vec<u8>> {
     STANDARD.decode(hashed).ok()
@@ -144,6 +156,14 @@ mod tests {
         let user = User::new(authpb::User { password: text.into_bytes().into(), ..Default::default() });
         assert_eq!(verify(&user, "secret"), Ok(()));
         assert_eq!(verify(&user, "other"), Err(ClientError::AuthFailed));
+    }
+
+    #[test]
+    fn a_password_is_empty_exactly_if_a_login_without_one_matches_it() {
+        for (password, expected) in [("", true), ("\0", true), ("\0\0", true), (" ", false), ("\0a", false)] {
+            let hashed = hash_for_entry(password, 4, [0; 16]).unwrap();
+            assert_eq!((is_empty(password), is_hash_of_empty(&hashed)), (expected, expected), "{password:?}");
+        }
     }
 
     #[test]

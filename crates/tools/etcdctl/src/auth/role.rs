@@ -1,4 +1,4 @@
-//! `role`. As in etcd, these commands have no deadline.
+//! `role`: manages roles and their permissions.
 
 use bytes::Bytes;
 use cli::exit::Exit;
@@ -90,7 +90,7 @@ fn role_name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
 fn add(invocation: &Invocation) -> Result<(), Exit> {
     let name = role_name(invocation, "add")?;
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::ROLE_ADD, AuthRoleAddRequest { name: name.clone() }).await?;
+        let response = ctx.timed_client().call(&methods::ROLE_ADD, AuthRoleAddRequest { name: name.clone() }).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("Role {name} created")))
     })
 }
@@ -98,7 +98,8 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
 fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let role = role_name(invocation, "delete")?;
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::ROLE_DELETE, AuthRoleDeleteRequest { role: role.clone() }).await?;
+        let response =
+            ctx.timed_client().call(&methods::ROLE_DELETE, AuthRoleDeleteRequest { role: role.clone() }).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("Role {role} deleted")))
     })
 }
@@ -106,7 +107,7 @@ fn delete(invocation: &Invocation) -> Result<(), Exit> {
 fn get(invocation: &Invocation) -> Result<(), Exit> {
     let role = role_name(invocation, "get")?;
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::ROLE_GET, AuthRoleGetRequest { role: role.clone() }).await?;
+        let response = ctx.timed_client().call(&methods::ROLE_GET, AuthRoleGetRequest { role: role.clone() }).await?;
         show(ctx, &AuthOutput::Role(&role, &response))
     })
 }
@@ -116,7 +117,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("role list command requires no arguments"));
     }
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::ROLE_LIST, AuthRoleListRequest {}).await?;
+        let response = ctx.timed_client().call(&methods::ROLE_LIST, AuthRoleListRequest {}).await?;
         show(ctx, &AuthOutput::Roles(&response))
     })
 }
@@ -131,7 +132,7 @@ fn grant_permission(invocation: &Invocation) -> Result<(), Exit> {
     context::run_with_login(invocation, async |ctx| {
         let perm = Some(Permission { perm_type: perm_type.into(), key, range_end });
         let request = AuthRoleGrantPermissionRequest { name: name.clone(), perm };
-        let response = ctx.client.call(&methods::ROLE_GRANT_PERMISSION, request).await?;
+        let response = ctx.timed_client().call(&methods::ROLE_GRANT_PERMISSION, request).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("Role {name} updated")))
     })
 }
@@ -155,7 +156,7 @@ fn revoke_permission(invocation: &Invocation) -> Result<(), Exit> {
             end => format!("range [{given}, {})", String::from_utf8_lossy(end)),
         };
         let request = AuthRoleRevokePermissionRequest { role: role.clone(), key, range_end };
-        let response = ctx.client.call(&methods::ROLE_REVOKE_PERMISSION, request).await?;
+        let response = ctx.timed_client().call(&methods::ROLE_REVOKE_PERMISSION, request).await?;
         let line = format!("Permission of {what} is revoked from role {role}");
         show(ctx, &AuthOutput::changed(&response.header, &response, line))
     })

@@ -1,4 +1,4 @@
-//! `user`. As in etcd, these commands have no deadline.
+//! `user`. A password is read before the deadline begins.
 
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag, print};
@@ -11,7 +11,7 @@ use proto::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 
-use super::show;
+use super::{ROOT, show};
 use crate::context;
 
 const INTERACTIVE: TypedFlag<bool> =
@@ -22,7 +22,7 @@ cli::flags! {
     INTERACTIVE;
     NEW_USER_PASSWORD: String = "new-user-password", "", "password; the argument then contains only the username";
     NO_PASSWORD: bool = "no-password", "false",
-        "create a user without a password, for authentication with a certificate";
+        "create a user without a password, for authentication with a certificate; \"NAME:\" does the same";
 }
 
 cli::flags! {
@@ -104,10 +104,12 @@ fn user_name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
 
 fn add(invocation: &Invocation) -> Result<(), Exit> {
     let argument = user_name(invocation, "add")?;
-    let no_password = invocation.flags.get(NO_PASSWORD);
     let (name, password) = match (invocation.flags.get(NEW_USER_PASSWORD), argument.split_once(':')) {
-        _ if no_password => (argument, String::new()),
+        _ if invocation.flags.get(NO_PASSWORD) => (argument, String::new()),
         ("", Some(("", _))) => return Err(Exit::bad_args("empty user name is not allowed")),
+        ("", Some((ROOT, ""))) => {
+            return Err(Exit::bad_args("empty password for root; give one, or use --no-password for a certificate"));
+        }
         ("", Some((name, password))) => (name.to_owned(), password.to_owned()),
         ("", None) => {
             let password = new_password(invocation, &argument)?;
@@ -116,17 +118,22 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
         (password, _) => (argument, password.to_owned()),
     };
     context::run_with_login(invocation, async |ctx| {
-        let options = Some(UserAddOptions { no_password });
+        // `NAME:` means --no-password. etcd would let anybody log in as that user.
+        let options = Some(UserAddOptions { no_password: password.is_empty() });
         let request = AuthUserAddRequest { name: name.clone(), password, options, ..AuthUserAddRequest::default() };
-        let response = ctx.client.call(&methods::USER_ADD, request).await?;
+        let response = ctx.timed_client().call(&methods::USER_ADD, request).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("User {name} created")))
     })
 }
 
-/// Reads a new password: from the terminal, with confirmation, or the first word of standard input.
+/// Reads a new password: from the terminal, with confirmation, or the first line of standard input.
 fn new_password(invocation: &Invocation, user: &str) -> Result<String, Exit> {
     if !invocation.flags.get(INTERACTIVE) {
-        return terminal::read_word();
+        let password = terminal::read_piped_password()?;
+        if password.is_empty() {
+            return Err(Exit::bad_args("empty password on standard input"));
+        }
+        return Ok(password);
     }
     let password = terminal::read_password(&format!("Password of {user}: "))?;
     if password.is_empty() {
@@ -141,7 +148,8 @@ fn new_password(invocation: &Invocation, user: &str) -> Result<String, Exit> {
 fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let name = user_name(invocation, "delete")?;
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::USER_DELETE, AuthUserDeleteRequest { name: name.clone() }).await?;
+        let response =
+            ctx.timed_client().call(&methods::USER_DELETE, AuthUserDeleteRequest { name: name.clone() }).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("User {name} deleted")))
     })
 }
@@ -149,7 +157,7 @@ fn delete(invocation: &Invocation) -> Result<(), Exit> {
 fn get(invocation: &Invocation) -> Result<(), Exit> {
     let name = user_name(invocation, "get")?;
     context::run_with_login(invocation, async |ctx| {
-        let client = &ctx.client;
+        let client = ctx.timed_client();
         let response = client.call(&methods::USER_GET, AuthUserGetRequest { name: name.clone() }).await?;
         if !invocation.flags.get(DETAIL) {
             return show(ctx, &AuthOutput::User(&name, &response));
@@ -169,7 +177,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("user list command requires no arguments"));
     }
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.client.call(&methods::USER_LIST, AuthUserListRequest {}).await?;
+        let response = ctx.timed_client().call(&methods::USER_LIST, AuthUserListRequest {}).await?;
         show(ctx, &AuthOutput::Users(&response))
     })
 }
@@ -179,7 +187,7 @@ fn passwd(invocation: &Invocation) -> Result<(), Exit> {
     let password = new_password(invocation, &name)?;
     context::run_with_login(invocation, async |ctx| {
         let request = AuthUserChangePasswordRequest { name, password, ..AuthUserChangePasswordRequest::default() };
-        let response = ctx.client.call(&methods::USER_CHANGE_PASSWORD, request).await?;
+        let response = ctx.timed_client().call(&methods::USER_CHANGE_PASSWORD, request).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, "Password updated".to_owned()))
     })
 }
@@ -191,7 +199,7 @@ fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
     let (user, role) = (invocation.name(0)?, invocation.name(1)?);
     context::run_with_login(invocation, async |ctx| {
         let request = AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
-        let response = ctx.client.call(&methods::USER_GRANT_ROLE, request).await?;
+        let response = ctx.timed_client().call(&methods::USER_GRANT_ROLE, request).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("Role {role} is granted to user {user}")))
     })
 }
@@ -203,7 +211,7 @@ fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
     let (name, role) = (invocation.name(0)?, invocation.name(1)?);
     context::run_with_login(invocation, async |ctx| {
         let request = AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
-        let response = ctx.client.call(&methods::USER_REVOKE_ROLE, request).await?;
+        let response = ctx.timed_client().call(&methods::USER_REVOKE_ROLE, request).await?;
         show(ctx, &AuthOutput::changed(&response.header, &response, format!("Role {role} is revoked from user {name}")))
     })
 }

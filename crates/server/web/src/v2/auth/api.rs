@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use state::auth::password;
 use state::v2::{ErrorCode, KEYS_PREFIX};
 
 use super::super::{V2, refuse_method, response};
@@ -167,7 +168,7 @@ impl V2 {
     async fn create_user(&self, sent: User) -> Result<User, Failure> {
         let user = sent.with_root_role();
         let name = user.user.clone();
-        if user.password.is_empty() {
+        if password::is_empty(&user.password) {
             return refused(StatusCode::BAD_REQUEST, format!("Cannot create user {name} with an empty password"));
         }
         let user = User { password: self.hash(user.password).await?, ..user };
@@ -182,8 +183,8 @@ impl V2 {
     async fn update_user(&self, sent: &User) -> Result<User, Failure> {
         let old = self.require_user(&sent.user)?;
         let hash = match sent.password.as_str() {
-            "" => None,
-            password => Some(self.hash(password.to_owned()).await?),
+            text if password::is_empty(text) => None,
+            text => Some(self.hash(text.to_owned()).await?),
         };
         let user = old.merge(sent, hash)?;
         if user == old {
