@@ -15,8 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from cluster import Cluster
-from harness import Failed, check, compile_fault_tool, encoded, eventually, fetch, output
+from cluster import Cluster, Finding
+from harness import Failed, check, compile_fault_tool, encoded, eventually, fetch
 
 Fault = Callable[[Cluster], None]
 FAULTS: list[Fault] = []
@@ -112,15 +112,20 @@ def member_frozen(c: Cluster) -> None:
     c.without_console.clear()
 
 
+def remove_as_advised(c: Cluster, finding: Finding) -> None:
+    """The removal is in the text, so that nobody pastes it together with the check."""
+    c.ctl(*finding["remedy"].split("`")[1].split()[1:])
+
+
 @fault
 def member_lost_for_good(c: Cluster) -> None:
     c.start()
     c.kill(3)
     shutil.rmtree(c.servers[3].dir)
     finding = c.expect("member-unreachable", "m3")
-    look, removal = finding["commands"]
-    check(f"{c.urls(3)} is unhealthy" in c.attempt("bash", "-c", look).stderr, "the first command does not show that m3 is down")
-    output(c.attempt("bash", "-c", removal))
+    (look,) = finding["commands"]
+    check(f"{c.urls(3)} is unhealthy" in c.attempt("bash", "-c", look).stderr, "the command does not show that m3 is down")
+    remove_as_advised(c, finding)
     c.expect("even-voters")
     eventually("the addition", lambda: c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
     c.expect("member-not-started")
@@ -132,7 +137,10 @@ def member_lost_for_good(c: Cluster) -> None:
 def member_added_by_mistake(c: Cluster) -> None:
     c.start()
     eventually("the addition", lambda: c.ctl("member", "add", "m4", f"--peer-urls={c.peer_url(4)}"), tolerated=(Failed,))
-    c.follow(c.expect("member-not-started"))
+    finding = c.expect("member-not-started")
+    c.follow(finding)
+    check(c.peer_url(4) in c.ctl("member", "list"), "the commands have removed the member")
+    remove_as_advised(c, finding)
 
 
 @fault

@@ -20,7 +20,8 @@ pub(crate) trait Parts: Sized {
     fn because(self, evidence: impl Into<String>) -> Finding;
     fn so(self, consequence: impl Into<String>) -> Finding;
     fn remedy(self, remedy: impl Into<String>) -> Finding;
-    /// Adds a command. It must work as it stands, in the situation of the finding.
+    /// Adds a command. It must work as it stands, in the situation of the finding. People paste all commands at once, so
+    /// none may depend on what an earlier one shows, and none may be an alternative to another.
     fn run(self, command: impl Into<String>) -> Finding;
 }
 

@@ -117,31 +117,38 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
     let evidence = attempt.map_or("It answers nobody.".to_owned(), |(from, error)| {
         format!("It answers nobody. {from}: {}", shown(error.as_bytes()))
     });
-    let (finding, first, second) = if member.name.is_empty() {
-        let first = format!("Start it on {} with the settings that member add has printed.", urls(member));
-        (warning("member-not-started", format!("{name} was added but has not started")), first, "Or remove it:")
+    let (finding, remedy) = if member.name.is_empty() {
+        let remedy = format!("Start it on {} with the settings that member add has printed.", urls(member));
+        (warning("member-not-started", format!("{name} was added but has not started")), remedy)
     } else {
         let finding = warning("member-unreachable", format!("{name} cannot be reached"));
-        let first = format!(
+        let remedy = format!(
             "If it runs, fix the network to {}. If not, read the end of its log, and look for a full disk or a lack of \
              memory. Then start it again on its own data directory.",
             urls(member)
         );
-        let second = "The first command shows whether it is back. Only if its data is lost for good, remove it with the \
-                      second one, and then add a new member:";
-        (Finding { critical: !member.is_learner, ..finding }, first, second)
+        (Finding { critical: !member.is_learner, ..finding }, remedy)
     };
     let finding = finding.because(evidence).so(margin(cluster));
     // Without it, each of the others may be needed for the majority.
     let has_other_faults = cluster.members.iter().any(|other| cluster.has_bad_link(other.id));
     if !cluster.can_do_without(id) || has_other_faults {
-        return finding.remedy(first);
+        return finding.remedy(remedy);
+    }
+    // The removal is not among the commands. Those get pasted, perhaps after the member has come up.
+    let removal = format!("`etcdctl member remove {id:x}`");
+    if member.name.is_empty() {
+        let remedy =
+            format!("{remedy} If it was added by mistake, remove it with {removal}. To see whether it has started:");
+        return finding.remedy(remedy).run("etcdctl member list");
     }
     // A learner refuses the read of `endpoint health`.
     let probe =
         if member.is_learner { "etcdctl endpoint status --cluster" } else { "etcdctl endpoint health --cluster" };
-    let finding = if member.name.is_empty() { finding } else { finding.run(probe) };
-    finding.remedy(format!("{first} {second}")).run(format!("etcdctl member remove {id:x}"))
+    let remedy = format!(
+        "{remedy} Only if its data is lost for good, remove it with {removal}, and add a new member. To see whether it is back:"
+    );
+    finding.remedy(remedy).run(probe)
 }
 
 fn margin(cluster: &Cluster<'_>) -> String {

@@ -152,10 +152,7 @@ fn a_member_that_has_skipped_its_probes_is_no_part_of_the_margin() {
 
 #[test]
 fn down_cut_off_one_way_and_behind_are_told_apart() {
-    assert_eq!(
-        after(|cluster| kill(cluster, 11)),
-        ["m1 cannot be reached", "etcdctl endpoint health --cluster", "etcdctl member remove b"]
-    );
+    assert_eq!(after(|cluster| kill(cluster, 11)), ["m1 cannot be reached", "etcdctl endpoint health --cluster"]);
     let cut_off = |cluster: &mut ClusterFacts| {
         break_links(cluster, |from, to| from == 11 || to == 11);
         cluster.facts[1].leader = 0;

@@ -82,10 +82,21 @@ impl Processes {
         let findings = diagnosis["findings"].as_array().map_or(&[][..], Vec::as_slice);
         let texts = |values: Vec<&Value>| values.into_iter().filter_map(Value::as_str).map(str::to_owned).collect();
         let is_all_past = !findings.is_empty() && findings.iter().all(|finding| finding["past"] == true);
+        let mut commands: Vec<String> =
+            texts(findings.iter().filter_map(|finding| finding["commands"].as_array()).flatten().collect());
+        // A removal is advised only in the text of a remedy. It must be safe all the same.
+        let of_missing = findings
+            .iter()
+            .filter(|finding| finding["kind"] == "member-unreachable" || finding["kind"] == "member-not-started");
+        let parts = of_missing.filter_map(|finding| finding["remedy"].as_str()).flat_map(|remedy| remedy.split('`'));
+        commands.extend(parts.filter_map(|part| {
+            let id = part.strip_prefix("etcdctl member remove ")?;
+            Some(format!("etcdctl --endpoints={} member remove {id}", addresses.join(",")))
+        }));
         Ok(Advice {
             says_fine: status.success() || is_all_past,
             titles: texts(findings.iter().map(|finding| &finding["title"]).collect()),
-            commands: texts(findings.iter().filter_map(|finding| finding["commands"].as_array()).flatten().collect()),
+            commands,
         })
     }
 
