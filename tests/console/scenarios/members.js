@@ -44,6 +44,10 @@ export default function () {
     assert.deepEqual(members.map((member) => member.log().includes("finished defragment")), [false, true, false]);
 
     await tab.press("Compact");
+    await tab.sees("etcdctl compaction REVISION");
+    assert.equal(await tab.role("textbox", "Keep the history from revision").inputValue(), "");
+    await tab.picture("compact-short");
+    await tab.fill("Keep the history from revision", "3");
     await tab.sees("etcdctl compaction 3");
     await tab.press("Compact");
     await tab.sees("Compacted the history");
@@ -63,9 +67,11 @@ export default function () {
     await tab.visit("overview");
     await tab.sees("The database is full");
     await tab.inspect("alarm");
+    for (const box of await tab.page.locator(".problems pre").allInnerTexts()) assert.match(box, /^etcdctl [^\n]+$/);
     await assert.rejects(members[0].put("key", "refused"), /database space exceeded/);
     await tab.visit("cluster");
     await tab.press("Lift alarms");
+    await tab.sees("This lifts NOSPACE");
     await confirm(tab, "Lift alarms", "Lift the alarms");
     await tab.sees("Lifted the alarms");
     await members[0].put("key", "accepted");
@@ -124,6 +130,10 @@ export default function () {
     await tab.sees("3 of 3 up");
     await members[2].kill();
     await tab.sees("etcd-3 cannot be reached");
+    await tab.sees("etcdctl member remove");
+    await tab.picture("dead-member");
+    const boxes = tab.page.getByRole("listitem").filter({ hasText: "etcd-3 cannot be reached" }).locator("pre");
+    assert.deepEqual(await boxes.allInnerTexts(), ["etcdctl endpoint health --cluster"]);
     await members[1].kill();
     await tab.sees("The cluster has no leader");
     await tab.inspect("no-leader");

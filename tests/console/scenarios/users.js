@@ -35,6 +35,38 @@ export default function () {
     assert.equal(await tab.page.evaluate(() => sessionStorage.length + localStorage.length + document.cookie.length), 0);
   });
 
+  test("a lease and a role are deleted only with what the dialog has announced", async (t) => {
+    await member.call("lease/grant", { ID: 0xb1, TTL: 3600 });
+    await member.put("leased/first", "", 0xb1);
+    await member.call("auth/role/add", { name: "spare" });
+    const tab = await Tab.openAs(t, member, "root");
+    /** The button ignores a click that follows a failure at once. */
+    const pressAgain = (name) => tab.role("button", name).and(tab.page.locator(":not([aria-disabled])")).click();
+    await tab.visit("leases", { id: "b1" });
+    await tab.press("Revoke");
+    await tab.sees("This deletes 1 key:");
+    await member.put("leased/second", "", 0xb1);
+    await tab.press("Revoke");
+    await tab.sees("Nothing was deleted");
+    assert.equal(await tab.role("group", "Keys to delete").innerText(), "leased/first\nleased/second\n");
+    assert.equal(await member.get("leased/second"), "");
+    await tab.inspect("revoke");
+    await pressAgain("Revoke");
+    await tab.sees("No leases");
+    assert.equal(await member.get("leased/second"), undefined);
+
+    await tab.visit("users");
+    await tab.press("Delete the role spare");
+    await tab.sees("No user has it");
+    await member.call("auth/user/grant", { user: "nobody", role: "spare" });
+    await tab.press("Delete");
+    await tab.sees("It is taken from nobody");
+    assert((await member.call("auth/role/list")).roles.includes("spare"));
+    await pressAgain("Delete");
+    await tab.page.getByText("Deleted the role spare").waitFor();
+    assert(!(await member.call("auth/role/list")).roles.includes("spare"));
+  });
+
   test("a user starts at the keys that it may read, and keeps an edit when its token is revoked", async (t) => {
     const tab = await Tab.openAs(t, member, "app");
     await tab.visit("keys");

@@ -1,12 +1,12 @@
 // Leases, their time left, and the keys that are attached to them.
 
 import { Code, call, hasCode, mapCalls, session } from "../lib/api.js";
-import { fromBase64 } from "../lib/bytes.js";
+import { escaped, fromBase64 } from "../lib/bytes.js";
 import { ascending, clock, count, hexId, parseLeaseId, plural, span } from "../lib/format.js";
 import { repeat } from "../lib/poll.js";
 import { go, href } from "../lib/route.js";
 import { etcdctl } from "../lib/shell.js";
-import { h, update } from "../ui/dom.js";
+import { h, replace, update } from "../ui/dom.js";
 import { field, input, openDialog, toolbar } from "../ui/forms.js";
 import { live } from "../ui/live.js";
 import {
@@ -23,8 +23,10 @@ import {
   muted,
   pager,
   report,
+  reportFailure,
   table,
 } from "../ui/parts.js";
+import { listing } from "../ui/value.js";
 
 /** @import { Bytes } from "../lib/bytes.js" */
 /** @import { Page } from "../lib/route.js" */
@@ -43,7 +45,7 @@ const [MS_PER_LEASE, MS_PER_KEY] = [1, 50];
 /**
  * `null` if the lease has ended.
  * @param {string} id
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  * @param {Lease} [last]
  * @returns {Promise<Lease | null>}
  */
@@ -164,7 +166,8 @@ function oneLease(page, id) {
       const list = compact(
         table("Attached keys", [["Attached key", keyLink, "wide"]], keys.slice(start, start + KEYS_PAGE)),
       );
-      const revokeButton = session.write && button("Revoke", () => revoke(lease), { class: "small risky" });
+      const revokeButton =
+        session.write && button("Revoke", () => revoke(id).catch(reportFailure), { class: "small risky" });
       return [
         figures([
           ["Time left", countdown(lease)],
@@ -185,17 +188,43 @@ function oneLease(page, id) {
   return view.ready;
 }
 
-/** @param {Lease} lease */
-function revoke({ id, keys }) {
-  const effect = `The lease ends now, and ${keys ? `its ${plural(keys.length, "key")}` : "its keys"} will be deleted. Its client loses the locks and elections that it holds with it.`;
+/** @param {Bytes[] | null} keys */
+function doomedKeys(keys) {
+  if (keys?.length === 0) return h("p", {}, "No key is attached to it.");
+  const amount = keys ? `${plural(keys.length, "key")}:` : "all its keys. None of your roles may read them all.";
+  return [
+    h("p", {}, h("strong", {}, `This deletes ${amount}`)),
+    keys && listing("Keys to delete", "", keys, (key) => `${escaped(key)}\n`),
+  ];
+}
+
+/**
+ * The API can't make a revocation depend on the keys, so they are read once more just before it.
+ * @param {string} id
+ */
+async function revoke(id) {
+  async function readKeys() {
+    const lease = await readLease(id);
+    if (!lease) throw new Error("This lease has ended meanwhile.");
+    return lease.keys;
+  }
+  let announced = await readKeys();
+  const list = h("div", { class: "stack" }, doomedKeys(announced));
+  const effect = "The lease ends now. Its client loses the locks and elections that it holds with it.";
   const run = async () => {
+    const [known, keys] = [announced && new Set(announced), await readKeys()];
+    if (known && !keys?.every((key) => known.has(key))) {
+      announced = keys;
+      replace(list, doomedKeys(keys));
+      throw new Error("Somebody has attached a key meanwhile. Nothing was deleted. The list is now up to date.");
+    }
     await call("v3/lease/revoke", { ID: id });
     report(`Revoked lease ${hexId(id)}.`);
     go(href("leases"));
   };
   openDialog({
     title: `Revoke lease ${hexId(id)}`,
-    body: [h("p", {}, effect), command(etcdctl("lease revoke", hexId(id)))],
+    body: [h("p", {}, effect), list, command(etcdctl("lease revoke", hexId(id)))],
     confirm: "Revoke",
     danger: true,
     run,

@@ -108,7 +108,7 @@ function problems({ diagnosis: { findings, unchecked } }) {
       h("strong", {}, title),
       h("p", {}, evidence),
       h("p", {}, `${consequence} ${remedy}`),
-      commands.length > 0 && command(commands.join("\n")),
+      commands.map((each) => command(each)),
     ),
   );
   return [h("ul", { class: "problems", "aria-label": "Problems" }, items), limits];

@@ -127,7 +127,10 @@ export function pager(start, length, total, turn) {
   return h("div", { class: "pager" }, position, step("Previous", start - length), step("Next", start + length));
 }
 
-/** A command to copy. @param {string | null} text `null` if no command can do it. */
+/**
+ * One command to copy. Several in one box would all run, whatever the first one says.
+ * @param {string | null} text `null` if no command can do it.
+ */
 export function command(text) {
   if (text === null)
     return h("p", { class: "muted" }, "A command line cannot name this key, because it contains a zero byte.");

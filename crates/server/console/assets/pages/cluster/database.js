@@ -16,10 +16,13 @@ const REVISIONS_KEPT = 1000;
 
 /** @param {Overview} overview */
 export function compact({ revision, compact_revision }) {
-  const suggested = revision - REVISIONS_KEPT > compact_revision ? revision - REVISIONS_KEPT : revision;
-  const [target, equivalent] = [input(String(suggested), { required: true, inputmode: "numeric" }), h("div")];
-  const showCommand = () =>
-    update(equivalent, command(`etcdctl compaction ${target.value.replace(/\D/g, "") || "REVISION"}`));
+  const isShort = revision - REVISIONS_KEPT <= Math.max(1, compact_revision);
+  const suggested = isShort ? "" : String(revision - REVISIONS_KEPT);
+  const [target, equivalent] = [input(suggested, { required: true, inputmode: "numeric" }), h("div")];
+  function showCommand() {
+    const digits = target.value.replace(/[\s,_]/g, "");
+    update(equivalent, command(`etcdctl compaction ${/^\d+$/.test(digits) ? digits : "REVISION"}`));
+  }
   target.oninput = showCommand;
   showCommand();
   const body = [
@@ -29,7 +32,9 @@ export function compact({ revision, compact_revision }) {
       "Every key keeps its present value. Older values and deleted keys from before the revision are gone for good, on all members, and watchers that are further behind must start again.",
     ),
     field("Keep the history from revision", target, {
-      hint: `The store has revisions ${count(Math.max(1, compact_revision))} to ${count(revision)}.`,
+      hint:
+        `The store has revisions ${count(Math.max(1, compact_revision))} to ${count(revision)}. ` +
+        (isShort ? "So few rarely need a compaction." : `The suggestion keeps the last ${count(REVISIONS_KEPT)}.`),
     }),
     equivalent,
   ];
@@ -88,8 +93,9 @@ export function downloadSnapshot({ members }) {
 
 /** @param {Overview} overview */
 export function disarm({ alarms }) {
+  const names = [...new Set(alarms.map(({ alarm }) => alarm))].join(" and ");
   const body = [
-    h("p", {}, "Fix the cause first, as the overview describes. Otherwise the alarm comes back."),
+    h("p", {}, `This lifts ${names}. Fix the cause first, as the overview describes. Otherwise the alarm comes back.`),
     command("etcdctl alarm disarm"),
   ];
   const run = async () => {

@@ -1,12 +1,12 @@
 // Dialogs that add, change and delete users and roles. The API has a call for each step and no transaction, so they
 // send only what was changed in the dialog, and a second attempt goes on where the first has failed.
 
-import { call, session } from "../../lib/api.js";
+import { call, mapCalls, session } from "../../lib/api.js";
 import { asPrefix, escaped, fromText, prefixRange, singleKey } from "../../lib/bytes.js";
 import { go } from "../../lib/route.js";
 import { etcdctl } from "../../lib/shell.js";
 import { wireRange } from "../../lib/store.js";
-import { h } from "../../ui/dom.js";
+import { h, update } from "../../ui/dom.js";
 import { checkbox, field, input, keyIn, openDialog, select } from "../../ui/forms.js";
 import { button, command, muted, notice, report } from "../../ui/parts.js";
 
@@ -189,20 +189,33 @@ export function editRole(role) {
   openDialog({ title, body, confirm: "Save", run: thenReload(work), unsaved: touched(body) });
 }
 
+/** The users that have a role at this moment. @param {string} role */
+async function readHolders(role) {
+  /** @type {string[]} */
+  const names = (await call("v3/auth/user/list")).users ?? [];
+  const users = await mapCalls(names, (name) => call("v3/auth/user/get", { name }));
+  return names.filter((_, i) => users[i].roles?.includes(role));
+}
+
 /** @param {"user" | "role"} noun @param {string} name @param {string[]} holders The users that have the role. */
 export function remove(noun, name, holders) {
+  const effect = h("span");
+  function announce() {
+    const ofRole = holders.length ? `It is taken from ${holders.join(", ")}.` : "No user has it.";
+    update(effect, noun === "user" ? "Clients that use it are locked out at once." : ofRole);
+  }
   async function work() {
+    const announced = holders;
+    if (noun === "role") holders = await readHolders(name);
+    announce();
+    if (holders.some((user) => !announced.includes(user)))
+      throw new Error("Somebody has granted this role meanwhile. Nothing was deleted. The list is now up to date.");
     await call(`v3/auth/${noun}/delete`, noun === "user" ? { name } : { role: name });
     return `Deleted the ${noun} ${name}.`;
   }
-  const effect =
-    noun === "user"
-      ? "Clients that use it are locked out at once."
-      : holders.length
-        ? `It is taken from ${holders.join(", ")}.`
-        : "No user has it.";
+  announce();
   const body = [
-    h("p", {}, `This deletes the ${noun} `, h("strong", {}, name), `. ${effect} `, muted("It cannot be undone.")),
+    h("p", {}, `This deletes the ${noun} `, h("strong", {}, name), ". ", effect, " ", muted("It cannot be undone.")),
     noun === "user" && name === session.user && notice("warn", "You are logged in as this user."),
     command(etcdctl(`${noun} delete`, fromText(name))),
   ];

@@ -5,6 +5,7 @@ import { contains, fromBase64, parseEscaped, prefixRange } from "../../lib/bytes
 import { plural } from "../../lib/format.js";
 import { latestOnly } from "../../lib/poll.js";
 import { go, href } from "../../lib/route.js";
+import { etcdctl } from "../../lib/shell.js";
 import { h, replace, update } from "../../ui/dom.js";
 import { field, input, toolbar } from "../../ui/forms.js";
 import {
@@ -173,7 +174,7 @@ export async function render(page) {
   /** @type {Role[]} */
   let known = [];
   const [key, content] = [input(params.get("key") ?? "", { placeholder: "any key" }), h("div", { class: "stack" })];
-  const enable = command("etcdctl user add root\netcdctl user grant-role root root\netcdctl auth enable");
+  const enable = ["user add root", "user grant-role root root", "auth enable"].map((words) => command(etcdctl(words)));
   replace(
     root,
     heading(
