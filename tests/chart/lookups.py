@@ -79,13 +79,13 @@ class Namespace:
         return [pod["spec"]["containers"][0]["image"] for pod in self.get("pods").values()]
 
 
-def manual_commands(heading: str) -> list[list[str]]:
-    """The words of each command in the first example of a section of the manual."""
+def manual_commands(heading: str, blocks: int = 1) -> list[list[str]]:
+    """The words of each command in the first blocks of a section of the manual."""
     section = (ROOT / "docs/helm.md").read_text().partition(f"# {heading}\n")[2]
-    example = re.search(r"```sh\n(.*?)```", section, re.DOTALL)
+    example = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:blocks])
     if not example:
         raise Failed(f"the manual has no example under {heading!r}")
-    return [shlex.split(line, comments=True) for line in example[1].splitlines()]
+    return [shlex.split(line, comments=True) for line in example.splitlines()]
 
 
 def fixed_values(_programs: Path, folder: Path) -> None:
@@ -139,7 +139,7 @@ def claims_of_a_recovery(_programs: Path, folder: Path) -> None:
     claim = space.get("statefulsets")["etcd"]["spec"]["volumeClaimTemplates"][0]
     space.kubectl("create", "-f-", stdin="".join(json.dumps(claim | {"metadata": {"name": f"data-etcd-{number}"}}) for number in range(3)))
     values = folder / "running.yaml"
-    saving, uninstalling, deleting, installing, _ = (words[1:] for words in manual_commands("Lost majority"))
+    saving, uninstalling, deleting, installing, _ = (words[1:] for words in manual_commands("Lost majority", 3))
     values.write_text(run(HELM[4], *saving[:-1], f"--namespace={space.name}"))
     run(HELM[4], *uninstalling, f"--namespace={space.name}")
     installing = [str(values) if word == values.name else word for word in installing] + [f"--namespace={space.name}", "--no-hooks"]
