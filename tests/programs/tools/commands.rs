@@ -396,6 +396,35 @@ fn usage_and_limits_are_shown() {
 }
 
 #[test]
+fn a_limit_keeps_the_values_that_are_not_given() {
+    let server = server(&[]);
+    let stored = || ctl(&server, &["get", "/quorate/limits/users/ann", "--print-value-only"]);
+    let set = |flag| {
+        program(
+            "etcdctl",
+            &["--endpoints", &server.address, "--command-timeout=60s", "limit", "set", "user", "ann", flag],
+        )
+    };
+    // No limit holds up the change of a limit.
+    ctl(&server, &["limit", "set", "user", "*", "--writes-per-second=0.0001", "--reads-per-second=0.0001"]);
+    let flags = ["--connections=1", "--leases=2", "--watchers=3", "--reads-per-second=4", "--writes-per-second=5"];
+    let at_once = flags.map(|flag| set(flag).stdout(Stdio::piped()).spawn().expect("it starts"));
+    for child in at_once {
+        assert_eq!(text(&child.wait_with_output().expect("it ends").stdout), "OK\n");
+    }
+    let fields = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
+    let all = r#"{"connections":1,"leases":2,"reads_per_second":4,"watchers":3,"writes_per_second":5}"#;
+    assert_eq!(fields(&stored()), fields(all));
+    for flag in ["--connections=none", "--leases=none", "--reads-per-second=none", "--writes-per-second=none"] {
+        assert!(set(flag).output().expect("it runs").status.success(), "{flag}");
+    }
+    for flag in ["--watchers=none", "--watchers="] {
+        assert_eq!(set(flag).output().expect("it runs").status.code(), Some(1), "{flag}");
+    }
+    assert_eq!(stored(), "{\"watchers\":3}\n");
+}
+
+#[test]
 fn top_prints_one_report_into_a_pipe() {
     let server = server(&["--warning-unary-request-duration=1ns"]);
     ctl(&server, &["put", "/apps/web/1", "v"]);

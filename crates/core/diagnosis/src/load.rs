@@ -27,8 +27,11 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         let finding = warning("limit-invalid", "A limit is ignored")
             .because(format!("Invalid keys under /quorate/limits/: {keys}. The members' logs say why."))
             .so("It protects nobody.");
-        findings
-            .push(finding.remedy("Set it again, or delete it. The keys:").run("etcdctl get --prefix /quorate/limits/"));
+        findings.push(
+            finding
+                .remedy("Delete it, and set it again if it is needed. The keys:")
+                .run("etcdctl get --prefix /quorate/limits/"),
+        );
     }
 }
 

@@ -6,7 +6,10 @@ use cli::{Command, Flag, Invocation, Values};
 use client::{Client, Code, methods};
 use ctl_common::key_range;
 use ctl_common::print::{Limit, Output};
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::compare::TargetUnion;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, TxnRequest};
+use proto::keys::{equals, operation};
 use proto::mvccpb::KeyValue;
 use proto::quoratepb::UsageRequest;
 use serde_json::{Map, Number, Value};
@@ -14,6 +17,8 @@ use serde_json::{Map, Number, Value};
 use crate::context;
 
 const FOLDER: &str = "/quorate/limits/";
+/// The value of a flag that removes its field. An empty value doesn't, since that is what an unset variable gives.
+const NONE: &str = "none";
 
 /// What a limit applies to.
 struct Kind {
@@ -63,7 +68,6 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "limit",
     short: "Manages quotas, and the limits of users and prefixes",
-    is_strict: true,
     subcommands: &[
         SET,
         Command {
@@ -87,14 +91,17 @@ pub const COMMAND: Command = Command {
 
 const SET: Command = Command {
     name: "set",
-    short: "Sets a limit, and replaces all its earlier values",
-    is_strict: true,
+    short: "Sets values of a limit, and keeps its other values",
+    long: "Sets values of a limit, and keeps its other values. To remove one, give it as 'none'.",
     subcommands: &[
         Command {
             name: USER.name,
             args_usage: "[options] <name>",
             short: "Limits a user, a name in a certificate, or an address; '*' sets the default for each caller",
-            example: "  @NAME@ limit set user backup --read-bytes-per-second=10MiB --concurrent-requests=2",
+            example: concat!(
+                "  @NAME@ limit set user backup --read-bytes-per-second=10MiB --concurrent-requests=2\n",
+                "  @NAME@ limit set user backup --concurrent-requests=none    # keeps the other value",
+            ),
             flags: USER.flags,
             run: Some(|invocation| set(invocation, &USER)),
             ..Command::DEFAULT
@@ -126,8 +133,8 @@ impl Kind {
         [FOLDER.as_bytes(), self.folder.as_bytes(), name].concat().into()
     }
 
-    /// The JSON object of the flags that were given.
-    fn value(&self, flags: &Values) -> Result<Bytes, Exit> {
+    /// The fields of the flags that were given.
+    fn fields(&self, flags: &Values) -> Result<Map<String, Value>, Exit> {
         let field = |flag: &Flag| {
             let given = flags.given_text(flag)?;
             let text = given.trim();
@@ -140,7 +147,7 @@ impl Kind {
             let names: Vec<_> = self.flags.iter().map(|flag| format!("--{}", flag.name)).collect();
             return Err(Exit::bad_args(format!("limit set {} needs at least one of {}", self.name, names.join(", "))));
         }
-        Ok(Value::Object(fields).to_string().into())
+        Ok(fields)
     }
 }
 
@@ -151,11 +158,39 @@ fn set(invocation: &Invocation, kind: &Kind) -> Result<(), Exit> {
     if kind.name != USER.name && name.ends_with(b"*") {
         return Err(Exit::bad_args("a prefix is no pattern; leave out the *"));
     }
-    let request = PutRequest { key: kind.key(name), value: kind.value(&invocation.flags)?, ..PutRequest::default() };
+    let (key, fields) = (kind.key(name), kind.fields(&invocation.flags)?);
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(FOLDER.as_bytes()).await?;
-        ctx.printer.print(&Output::Put(&ctx.timed_client().call(&methods::PUT, request).await?))
+        let client = ctx.timed_client();
+        // The deadline ends this loop if others keep changing the limit.
+        loop {
+            let request = RangeRequest { key: key.clone(), ..RangeRequest::default() };
+            let old = client.call(&methods::RANGE, request).await?.kvs.pop();
+            let value = merge(old.as_ref(), &fields)?;
+            let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
+            let is_unchanged = equals(key.clone(), TargetUnion::ModRevision(old.map_or(0, |old| old.mod_revision)));
+            let success = vec![operation(Request::RequestPut(put))];
+            let request = TxnRequest { compare: vec![is_unchanged], success, failure: Vec::new() };
+            let response = client.call(&methods::TXN, request).await?;
+            if response.succeeded {
+                return ctx.printer.print(&Output::Put(&PutResponse { header: response.header, prev_kv: None }));
+            }
+        }
     })
+}
+
+/// The value of a limit with the given fields changed.
+fn merge(old: Option<&KeyValue>, given: &Map<String, Value>) -> Result<Bytes, Exit> {
+    let parse = |old: &KeyValue| serde_json::from_str(&gotext::decode_text(old.value.to_vec()).ok()?).ok();
+    let invalid = || Exit::error("the stored limit is not a JSON object; delete it with 'limit remove' first");
+    let mut fields: Map<String, Value> = old.map_or_else(|| Some(Map::new()), parse).ok_or_else(invalid)?;
+    fields.extend(given.clone());
+    fields.retain(|_, value| *value != NONE);
+    // A user with an empty limit is exempt from the limit of '*', which nobody must become by accident.
+    if fields.is_empty() {
+        return Err(Exit::error("the limit would have no value left; to delete it, use 'limit remove'"));
+    }
+    Ok(Value::Object(fields).to_string().into())
 }
 
 fn remove(invocation: &Invocation) -> Result<(), Exit> {
