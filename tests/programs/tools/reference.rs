@@ -81,7 +81,11 @@ impl Entry {
                 ("PP" | "fi", "") => {}
                 ("PP", "Examples:") => in_examples = true,
                 ("PP", text) => entry.description.push(markdown(&plain(text))),
-                ("nf", text) if in_examples => entry.examples = Some(code_block("bash", &plain(text))),
+                ("nf", text) if in_examples => {
+                    // An empty line sets a destructive example apart, so that nobody copies it with another.
+                    let blocks: Vec<String> = plain(text).split("\n\n").map(|part| code_block("bash", part)).collect();
+                    entry.examples = Some(blocks.join("\n\n"));
+                }
                 ("nf", text) => entry.description.push(code_block("text", &plain(text))),
                 ("TP", text) => entry.flags.push(flag_row(text)),
                 other => panic!("the help of `{name}` has the unknown roff request {other:?}"),

@@ -19,7 +19,7 @@ pub use folder::{FolderWriter, inherit_access};
 pub use format::Format;
 pub use guard::{Concern, Guard, lacks_separator};
 pub use lists::Lists;
-pub use read::{Gaps, Source};
+pub use read::{Gaps, Source, check_flat};
 pub use sorted::{Sorted, Sorter};
 pub use spool::{Spool, SpoolReader};
 pub use write::FileWriter;

@@ -18,10 +18,12 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// An indented mark may be part of a value.
-    pub fn note_yaml(&mut self, line: &str) {
-        self.first += u64::from(line.trim_end() == YAML_FIRST);
-        self.last += u64::from(line.trim_end() == YAML_LAST);
+    /// Returns whether the line is a mark. An indented mark may be part of a value.
+    pub fn note_yaml(&mut self, line: &str) -> bool {
+        let (is_first, is_last) = (line.trim_end() == YAML_FIRST, line.trim_end() == YAML_LAST);
+        self.first += u64::from(is_first);
+        self.last += u64::from(is_last);
+        is_first || is_last
     }
 
     pub fn check_yaml(&self, line: u64) -> Result<()> {

@@ -380,3 +380,27 @@ fn names_that_differ_only_in_case_are_found() {
         assert_eq!(writer.case_conflict(), wanted.map(Path::new));
     }
 }
+
+#[test]
+fn every_export_is_flat_and_comments_and_nesting_are_not() {
+    let checked = |format, bytes: &[u8]| check_flat(Box::new(Cursor::new(bytes.to_vec())), format);
+    for format in [Format::Yaml, Format::Json, Format::JsonLines] {
+        let mut pairs = awkward_pairs(3, 500);
+        pairs.insert(b"# a // b".to_vec(), b"one\n# End of export\n/* two */ # three\n".to_vec());
+        checked(format, &written(format, pairs.iter().map(|(key, value)| (&key[..], &value[..])))).unwrap();
+        checked(format, &written(format, [])).unwrap();
+        checked(format, b"").unwrap();
+    }
+    for (format, text, reason) in [
+        (Format::Yaml, "# why\n", "its comments would be lost"),
+        (Format::Yaml, "a: '#' # why\n", "its comments would be lost"),
+        (Format::Yaml, "a: !!binary IyMj # why\n", "its comments would be lost"),
+        (Format::Yaml, "a: 1\nb: [2]\n", "line 2: the nesting would be lost"),
+        (Format::Yaml, "Some notes.\n", "line 1: it is not a map of keys and values"),
+        (Format::Json, "{\"a\": 1} // why", "its comments would be lost"),
+        (Format::Json, "{\"a\": /* why */ 1}\n", "its comments would be lost"),
+        (Format::Json, "{\"a\": {\"b\": 1}}", "line 1: the nesting would be lost"),
+    ] {
+        assert_eq!(checked(format, text.as_bytes()).unwrap_err().to_string(), reason, "{text}");
+    }
+}

@@ -22,6 +22,28 @@ fn a_prefix_without_keys_empties_nothing() {
 }
 
 #[test]
+fn comments_and_nesting_are_lost_only_with_replace() {
+    let setup = Setup::new(&[]);
+    setup.ok("put p/db/host #1");
+    for (name, content, reason) in [
+        ("a.yaml", "# Ask first.\ndb/host: one\n", "a.yaml: its comments would be lost"),
+        ("b.yaml", "db:\n  host: one\n", "b.yaml: line 2: the nesting would be lost"),
+        ("c.yaml", &exported("db/host: one  # the primary\n"), "c.yaml: its comments would be lost"),
+        ("d.json", "{\"db/host\": \"one\"} // the primary\n", "d.json: its comments would be lost"),
+        ("e.json", "{\"db\": {\"host\": \"one\"}}\n", "e.json: line 1: the nesting would be lost"),
+        ("notes", "Some notes.\n", "notes: line 1: it is not a map of keys and values"),
+    ] {
+        setup.write(name, content);
+        setup.fails(&format!("export p/ {name}"), 1, reason);
+        assert_eq!(fs::read_to_string(setup.path(name)).unwrap(), content);
+        setup.ok(&format!("export p/ {name} --replace"));
+        assert!(setup.ok(&format!("import p/ {name} --dry-run")).starts_with("No differences"));
+        // An earlier export needs no flag.
+        setup.ok(&format!("export p/ {name}"));
+    }
+}
+
+#[test]
 fn files_keep_their_permissions() {
     let setup = Setup::new(&[]);
     let exports = || ["keys/", "keys.yaml"].map(|target| setup.ok(&format!("export p/ {target} --replace")));

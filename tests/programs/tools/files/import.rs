@@ -10,6 +10,19 @@ use testkit::ports::free_ports;
 use super::{Setup, exported, outcome};
 
 #[test]
+fn values_are_shown_only_on_a_terminal() {
+    let setup = Setup::new(&[]);
+    setup.ok("put p/a present");
+    setup.write("in.env", "a=new\nb=added\n");
+    let keys = "~ p/a\n+ p/b\n1 to add, 1 to change, 0 to delete, 0 unchanged at revision 2.\n";
+    assert_eq!(setup.run("import p/ in.env --dry-run"), (10, keys.to_owned()));
+    let mut on_terminal = testkit::process::Process::start_on_terminal(&mut setup.command("import p/ in.env")).unwrap();
+    on_terminal.finish(testkit::WAIT_TIMEOUT).unwrap();
+    let shown = String::from_utf8(on_terminal.output().0).unwrap();
+    assert!(shown.contains("~ p/a: \"present\" -> \"new\"") && shown.contains("+ p/b: \"added\""), "{shown}");
+}
+
+#[test]
 fn only_differences_are_shown_and_written() {
     let setup = Setup::new(&[]);
     setup.write("old.yaml", "db: {host: a, port: 5432}\nmotd: |\n  one\n  two\nold: x\n");
@@ -20,12 +33,12 @@ fn only_differences_are_shown_and_written() {
     setup.ok(&format!("put /app/db/port 5432 --lease {lease}"));
     let diff = "~ /app/db/port: \"5432\" -> \"5433\"\n~ /app/motd:\n    @@ line 1\n      one\n    - two\n    + 2\n\
                 + /app/new: \"\\x1b\"\n- /app/old\n1 to add, 2 to change, 1 to delete, 1 unchanged at revision 4.\n";
-    assert_eq!(setup.run("import /app/ new.yaml --prune --dry-run"), (10, diff.to_owned()));
+    assert_eq!(setup.run("import /app/ new.yaml --prune --dry-run --diff values"), (10, diff.to_owned()));
     let keys =
         "~ /app/db/port\n~ /app/motd\n+ /app/new\n1 to add, 2 to change, 0 to delete, 1 unchanged at revision 4.\n";
     assert_eq!(setup.run("import /app/ new.yaml --dry-run --diff keys"), (10, keys.to_owned()));
     assert_eq!(
-        setup.ok("import /app/ new.yaml --prune"),
+        setup.ok("import /app/ new.yaml --prune --diff values"),
         format!("{diff}Wrote 4 changes in 1 transaction; the revision is 5.\n")
     );
     let from_pipe =
@@ -83,9 +96,7 @@ fn changes_since_an_export_are_kept() {
     assert!(setup.ok("export p/").starts_with(&exported("a: 2\nb: theirs\nnew: theirs\n")));
     // A second run does not take the writes of the first for those of somebody else.
     setup.write("a.yaml", "a: 2\nb: 1\nd: 1\n");
-    assert!(
-        setup.ok("import p/ a.yaml --prune --rev 2").starts_with("+ p/d: \"1\"\n1 to add, 0 to change, 0 to delete")
-    );
+    assert!(setup.ok("import p/ a.yaml --prune --rev 2").starts_with("+ p/d\n1 to add, 0 to change, 0 to delete"));
     setup.write("a.yaml", "b: 3\n");
     setup.fails("import p/ a.yaml --rev 2 --dry-run", 1, "\"p/b\" has changed since revision 2");
 }
@@ -178,7 +189,7 @@ fn a_failed_export_leaves_the_old_files() {
     setup.ok(&format!("put p/{} v", "x".repeat(5000)));
     setup.fails("export p/ keys --replace", 1, "the key is too long for a path; use another format");
     assert_eq!(std::fs::read_dir(setup.path("keys")).unwrap().count(), 1);
-    setup.fails("export p/ keys/a --rev 9", 1, "required revision is a future revision");
+    setup.fails("export p/ keys/a --rev 9 --replace", 1, "required revision is a future revision");
     assert_eq!(std::fs::read(setup.path("keys/a")).unwrap(), b"old");
     std::fs::create_dir_all(setup.path("lib/m1/member/snap")).unwrap();
     std::fs::write(setup.path("lib/m1/member/snap/db"), "data").unwrap();
@@ -308,7 +319,7 @@ fn of_two_imports_at_once_the_later_one_fails_if_it_relied_on_a_changed_key() {
         (" --prune", "put elsewhere 1", false),
     ] {
         setup.ok("import a/ old.env --prune --diff none");
-        let mut command = setup.command(&format!("import a/ new.env{flags}"));
+        let mut command = setup.command(&format!("import a/ new.env --diff values{flags}"));
         let mut import = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // The differences are more than a pipe holds, so the import waits between its comparison and its write.
         let mut out = BufReader::new(import.stdout.take().unwrap());

@@ -13,6 +13,7 @@ use crate::{Error, Result};
 pub struct JsonTokens {
     text: Text,
     comments: Comments,
+    had_comments: bool,
     parser: LowLevelJsonParser,
     /// Never reaches beyond one line, which is therefore the line of the token.
     buffer: Vec<u8>,
@@ -40,12 +41,26 @@ impl Tokens for JsonTokens {
         };
         Ok(Some((line, token)))
     }
+
+    fn had_comments(&self) -> bool {
+        self.had_comments
+    }
 }
 
 impl JsonTokens {
     pub fn new(text: Text) -> JsonTokens {
         let (comments, parser) = (Comments::default(), LowLevelJsonParser::new());
-        JsonTokens { text, comments, parser, buffer: Vec::new(), consumed: 0, is_at_end: false, depth: 0, peeked: None }
+        JsonTokens {
+            text,
+            comments,
+            had_comments: false,
+            parser,
+            buffer: Vec::new(),
+            consumed: 0,
+            is_at_end: false,
+            depth: 0,
+            peeked: None,
+        }
     }
 
     /// A file of JSON has at least one document. An empty one is what a failed command leaves.
@@ -123,6 +138,7 @@ impl JsonTokens {
         let wanted = 2 * self.buffer.len();
         while let Some(piece) = self.text.next_piece()? {
             self.comments.strip(piece.as_bytes(), &mut self.buffer);
+            self.had_comments |= !self.buffer.ends_with(piece.as_bytes());
             if piece.ends_with('\n') || self.buffer.len() > wanted {
                 return Ok(());
             }

@@ -2,6 +2,7 @@
 
 mod comments;
 mod env;
+mod flat;
 mod json;
 mod properties;
 mod records;
@@ -19,6 +20,7 @@ use std::rc::Rc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+pub use self::flat::check_flat;
 use self::json::JsonTokens;
 use self::text::Text;
 use self::tree::{Token, Tokens};

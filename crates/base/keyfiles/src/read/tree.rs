@@ -26,6 +26,11 @@ pub trait Tokens {
     /// The next token with its line. `None` only between documents.
     fn next(&mut self) -> Result<Option<(u64, Token)>>;
 
+    /// Whether the text had comments other than the marks of an export. Valid after the last token.
+    fn had_comments(&self) -> bool {
+        false
+    }
+
     /// The next token within a map or list.
     fn inner(&mut self) -> Result<(u64, Token)> {
         self.next()?.ok_or_else(|| Error::Whole("unexpected end of file".into()))

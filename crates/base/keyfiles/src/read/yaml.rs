@@ -23,10 +23,14 @@ pub fn tokens(mut text: Text) -> impl Tokens {
     let seen = failure.clone();
     let unended_line = Rc::new(Cell::new(None));
     let noted_line = unended_line.clone();
+    let signs_in_text = Rc::new(Cell::new(0));
+    let signs = signs_in_text.clone();
     let mut marks = Marks::default();
     let mut next_line = move || match text.next_line()? {
         Some(line) => {
-            marks.note_yaml(&line);
+            if !marks.note_yaml(&line) {
+                signs.set(signs.get() + line.matches('#').count());
+            }
             if !line.ends_with(['\n', '\r']) && !line.trim_matches(' ').is_empty() {
                 noted_line.set(Some((text.line() as usize, line.chars().count())));
             }
@@ -36,7 +40,8 @@ pub fn tokens(mut text: Text) -> impl Tokens {
     };
     let lines = std::iter::from_fn(move || next_line().map_err(|error| seen.set(Some(error))).ok().flatten());
     let chars = lines.fuse().flat_map(into_chars);
-    YamlTokens { events: Parser::new_from_iter(chars), failure, unended_line, anchors: Anchors::default() }
+    let events = Parser::new_from_iter(chars);
+    YamlTokens { events, failure, unended_line, signs_in_text, signs_in_scalars: 0, anchors: Anchors::default() }
 }
 
 fn into_chars(line: String) -> impl Iterator<Item = char> {
@@ -49,6 +54,9 @@ struct YamlTokens<P> {
     failure: Rc<Cell<Option<Error>>>,
     /// The number and the length of the last line, if it has text and no line end.
     unended_line: Rc<Cell<Option<(usize, usize)>>>,
+    /// The parser reports no comments. But a `#` that is not part of a scalar begins one.
+    signs_in_text: Rc<Cell<usize>>,
+    signs_in_scalars: usize,
     anchors: Anchors,
 }
 
@@ -83,6 +91,7 @@ impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>>
             let (token, anchor) = match event {
                 Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                     let mut text = text.into_owned();
+                    self.signs_in_scalars += text.matches('#').count();
                     // The parser ends a block with a line end that the file doesn't have. libyaml adds none.
                     let is_block = matches!(style, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. });
                     let is_last = self.unended_line.get() == Some((span.end.line(), span.end.col()));
@@ -108,6 +117,10 @@ impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>>
             };
             return self.anchors.pass(line, token, anchor).map(Some);
         }
+    }
+
+    fn had_comments(&self) -> bool {
+        self.signs_in_text.get() > self.signs_in_scalars
     }
 }
 

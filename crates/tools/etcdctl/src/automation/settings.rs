@@ -42,7 +42,7 @@ pub const SET_SIZE: Command = Command {
            If the number grows, spare members and members that wait with --join become voters. If it shrinks, the autopilot\n\
            removes voters after --autopilot-dead-after. With --keep, the command removes them now. You can repeat it after\n\
            an interruption.",
-    example: "  @NAME@ autopilot set-size 5\n  @NAME@ autopilot set-size 3 --keep m1,m2,m3",
+    example: "  @NAME@ autopilot set-size 5\n\n  # removes all other members\n  @NAME@ autopilot set-size 3 --keep m1,m2,m3",
     flags: SIZE_FLAGS,
     run: Some(set_size),
     ..Command::DEFAULT

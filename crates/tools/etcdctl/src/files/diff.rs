@@ -1,5 +1,6 @@
 //! Shows the differences of an import, in key order.
 
+use std::io::IsTerminal;
 use std::time::Duration;
 
 use cli::exit::Exit;
@@ -28,7 +29,9 @@ impl Detail {
     pub fn parse(name: &str) -> Result<Detail, Exit> {
         match name {
             "values" => Ok(Detail::Values),
-            "keys" => Ok(Detail::Keys),
+            // Values may be secrets, and other output usually ends in a log.
+            "" if std::io::stdout().is_terminal() => Ok(Detail::Values),
+            "" | "keys" => Ok(Detail::Keys),
             "none" => Ok(Detail::None),
             _ => Err(Exit::bad_args("--diff must be values, keys or none")),
         }

@@ -23,7 +23,7 @@ cli::flags! {
     FLAGS:
     FORMAT.with_help("yaml, json, jsonl or folder (default: chosen by the file name, or else yaml)");
     REV: i64 = "rev", "0", "revision to export; 0 for the newest";
-    REPLACE: bool = "replace", "false", "replace the files of a directory that is not empty; hidden files stay";
+    REPLACE: bool = "replace", "false", "replace a file with comments or nesting, or the files of a directory; hidden files stay";
     FORCE: bool = "force", "false", "replace a file or directory even if no key has the prefix";
 }
 
@@ -37,8 +37,9 @@ pub const COMMAND: Command = Command {
     example: concat!(
         "  @NAME@ export /app/\n",
         "  @NAME@ export /app/ app.json\n",
-        "  @NAME@ export /app/ config/ --replace      # a file for each key\n",
-        "  @NAME@ export '' --format jsonl | gzip > all.jsonl.gz"
+        "  @NAME@ export '' --format jsonl | gzip > all.jsonl.gz\n\n",
+        "  # writes a file for each key, and deletes the other files\n",
+        "  @NAME@ export /app/ config/ --replace"
     ),
     flags: FLAGS,
     generation: 2,
@@ -56,10 +57,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     context::run_with_login(invocation, async |ctx| {
         let format = format(ctx, &arguments)?;
         let path = arguments.path.as_deref();
-        if format == Format::Folder && !invocation.flags.get(REPLACE) && path.is_some_and(FolderWriter::has_keys) {
-            return Err(Exit::error(
-                "the directory is not empty; --replace removes all its files except the hidden ones",
-            ));
+        if let Some(path) = path.filter(|_| !invocation.flags.get(REPLACE)) {
+            refuse_loss(path, format)?;
         }
         let pages = Pages::open(ctx, &arguments.prefix, invocation.flags.get(REV)).await?;
         if pages.total == 0 && !invocation.flags.get(FORCE) && path.is_some_and(has_content) {
@@ -82,6 +81,23 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
         cli::errln!("{summary}{}", removal.unwrap_or_default());
         Ok(())
+    })
+}
+
+/// Fails if the export would destroy more than the keys and values of an earlier one.
+fn refuse_loss(path: &Path, format: Format) -> Result<(), Exit> {
+    if format == Format::Folder && FolderWriter::has_keys(path) {
+        return Err(Exit::error("the directory is not empty; --replace removes all its files except the hidden ones"));
+    }
+    if format == Format::Folder || is_stream(path) || !path.is_file() {
+        return Ok(());
+    }
+    let checked = File::open(path).map_err(Into::into).and_then(|file| keyfiles::check_flat(Box::new(file), format));
+    checked.map_err(|why| {
+        let path = path.display();
+        Exit::error(format!(
+            "{path}: {why}\nAn export writes only a flat list of keys. To overwrite the file, add --replace."
+        ))
     })
 }
 

@@ -25,7 +25,7 @@ cli::flags! {
     DELETE_FIRST: bool = "delete-first", "false", "with --prune, delete before the other changes, to stay within a quota";
     FROM_PREFIX: String = "from-prefix", "", "prefix of the keys in the file, which <prefix> replaces";
     TRIM: bool = "trim", "false", "remove newlines from the end of each value";
-    DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
+    DIFF: String = "diff", "", "how much of the differences to show: values, keys or none (default: values on a terminal, or else keys)";
     REV: i64 = "rev", "0", "revision to compare with, such as that of an export; 0 for the newest";
     MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction, as set on the members";
     FORCE: bool = "force", "false", "allow a likely mistake, such as a prefix without a separator, or --prune that keeps no key";
@@ -41,8 +41,9 @@ pub const COMMAND: Command = Command {
            It reads the files of 'export', nested YAML, JSON and TOML, and .env and .properties files. It also reads the\n\
            output of 'get -w json' and 'consul kv export'. Each value is stored as it is written in the file.",
     example: concat!(
-        "  @NAME@ import /app/ app.yaml --dry-run\n",
-        "  @NAME@ import /app/ config/ --prune\n",
+        "  @NAME@ import /app/ app.yaml --dry-run\n\n",
+        "  # deletes the keys that have no file\n",
+        "  @NAME@ import /app/ config/ --prune\n\n",
         "  consul kv export app/ | @NAME@ import /app/ - --from-prefix app/"
     ),
     flags: FLAGS,

@@ -26,7 +26,11 @@ pub const COMMAND: Command = Command {
     name: "del",
     args_usage: "[options] <key> [range_end]",
     short: "Deletes a key or a range of keys, excluding range_end",
-    example: concat!("  @NAME@ del greeting\n", "  @NAME@ del --prefix job/ --prev-kv\n", "  @NAME@ del --range a m",),
+    example: concat!(
+        "  @NAME@ del greeting\n\n",
+        "  @NAME@ del --prefix job/ --prev-kv\n\n",
+        "  @NAME@ del --range a m",
+    ),
     flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
