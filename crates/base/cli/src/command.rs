@@ -36,11 +36,13 @@ pub struct Flag {
 pub const HELP: TypedFlag<bool> = TypedFlag::new("help", "false", "show this help").short('h');
 pub const HELP_FLAG: Flag = HELP.flag;
 
-/// The positional arguments that the parser accepts. Most commands check them themselves, since their error messages
-/// differ.
+/// The positional arguments that the parser accepts. No command may ignore one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PositionalArgs {
+    /// The command checks them itself, usually to give etcd's error message.
     Any,
+    /// The command itself checks that there are enough.
+    AtMost(usize),
     Exactly(usize),
     /// Exactly one, which must have one of these values.
     OneOf(&'static [&'static str]),
@@ -66,8 +68,6 @@ pub struct Command {
     pub args: PositionalArgs,
     /// Works, but help, completion and suggestions leave it out.
     pub deprecated: bool,
-    /// For a group of commands: an unknown subcommand is an error. etcd's groups print their help and succeed.
-    pub is_strict: bool,
     /// A new command has a higher generation than its released siblings, so that it does not make their abbreviations
     /// ambiguous.
     pub generation: u8,
@@ -88,10 +88,25 @@ impl Command {
         subcommands: &[],
         args: PositionalArgs::Any,
         deprecated: false,
-        is_strict: false,
         generation: 0,
         run: None,
     };
+
+    /// Fails if `count` is more than [`PositionalArgs::AtMost`] allows. The message quotes no argument, because that
+    /// may be a part of a secret.
+    pub fn refuse_surplus(&self, count: usize) -> Result<(), String> {
+        let name = self.name;
+        match self.args {
+            PositionalArgs::AtMost(0) if count > 0 => Err(format!("{name} accepts no arguments, but got {count}")),
+            PositionalArgs::AtMost(max) if count > max => {
+                let noun = if max == 1 { "argument" } else { "arguments" };
+                Err(format!(
+                    "{name} accepts at most {max} {noun}, but got {count}; put quotes around a text with spaces"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Answers completion scripts of shells. Returns `None` if the arguments are not those of such a script.

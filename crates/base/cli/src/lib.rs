@@ -22,7 +22,7 @@ pub use command::{Command, CompletionHandler, Flag, FlagType, HELP, HELP_FLAG, P
 pub use find::{all_flags, find_command};
 pub use help::{flag_list, usage};
 pub use number::{parse_bool, parse_int, parse_uint};
-pub use parse::{ParseError, Values, parse_flags};
+pub use parse::{ParseError, Values, flag_text, parse_flags};
 pub use suggest::suggestions;
 pub use typed::{FlagValue, Repeated, TypedFlag};
 
@@ -113,16 +113,14 @@ pub fn dispatch(program: &'static Program, args: Vec<Vec<u8>>) -> Result<(), Exi
         if let Some(word) = parsed.args.first() {
             let (word, group) = (String::from_utf8_lossy(word), help::path_text(&path));
             let text = format!("unknown command {} for {}", gotext::quote(&word), gotext::quote(&group));
-            if command.is_strict {
-                return Err(usage_error(program, &text, &usage(program, &path)));
-            }
-            crate::errln!("{text}");
+            return Err(usage_error(program, &text, &usage(program, &path)));
         }
         return print(&help::help(program, &path));
     };
     if let Some(text) = parse::check_arguments(&path, &parsed) {
         return Err(usage_error(program, &text, &usage(program, &path)));
     }
+    command.refuse_surplus(parsed.args.len()).map_err(Exit::bad_args)?;
     run(&Invocation { program, path, flags: parsed.values, args: parsed.args, before_dash: parsed.before_dash })
 }
 

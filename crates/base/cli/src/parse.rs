@@ -178,11 +178,7 @@ pub enum ParseError {
 
 /// Parses the arguments after the name of the command.
 pub fn parse(path: &[&'static Command], args: Vec<Vec<u8>>) -> Result<Parsed, ParseError> {
-    let parsed = parse_flags(all_flags(path), args)?;
-    if parsed.values.0.contains_key(HELP_FLAG.name) && parsed.values.bool(HELP_FLAG.name) {
-        return Err(ParseError::HelpRequested);
-    }
-    Ok(parsed)
+    parse_flags(all_flags(path), args)
 }
 
 /// Parses flags and positional arguments, which may be mixed.
@@ -200,15 +196,23 @@ pub fn parse_flags(flags: impl Iterator<Item = &'static Flag>, args: Vec<Vec<u8>
             parsed.args.push(arg);
             continue;
         }
-        let text = String::from_utf8_lossy(&arg).into_owned();
-        let mut next = || rest.next().map(|value| String::from_utf8_lossy(&value).into_owned());
+        let text = flag_text(arg).map_err(ParseError::Invalid)?;
+        let mut next = || rest.next().map(flag_text);
         let outcome = match text.strip_prefix("--") {
             Some(name) => parse_long(&flags, &mut parsed.values, &text, name, &mut next),
             None => parse_short(&flags, &mut parsed.values, &text[1..], &mut next),
         };
         outcome.map_err(ParseError::Invalid)?;
     }
+    if parsed.values.bool(HELP_FLAG.name) {
+        return Err(ParseError::HelpRequested);
+    }
     Ok(parsed)
+}
+
+/// A flag or its value as text. With replacement characters, it would name another file or key.
+pub fn flag_text(arg: Vec<u8>) -> Result<String, String> {
+    String::from_utf8(arg).map_err(|_| "flags and their values must be UTF-8".to_owned())
 }
 
 fn parse_long(
@@ -216,7 +220,7 @@ fn parse_long(
     values: &mut Values,
     arg: &str,
     name: &str,
-    next: &mut impl FnMut() -> Option<String>,
+    next: &mut impl FnMut() -> Option<Result<String, String>>,
 ) -> Result<(), String> {
     if name.starts_with(['-', '=']) {
         return Err(format!("bad flag syntax: {arg}"));
@@ -229,7 +233,7 @@ fn parse_long(
     let value = match value {
         Some(value) => value,
         None if flag.kind == FlagType::Bool => "true".to_owned(),
-        None => next().ok_or_else(|| format!("flag needs an argument: {arg}"))?,
+        None => next().ok_or_else(|| format!("flag needs an argument: {arg}"))??,
     };
     values.set_given(flag, &value)
 }
@@ -239,7 +243,7 @@ fn parse_short(
     flags: &[&Flag],
     values: &mut Values,
     mut letters: &str,
-    next: &mut impl FnMut() -> Option<String>,
+    next: &mut impl FnMut() -> Option<Result<String, String>>,
 ) -> Result<(), String> {
     while let Some(letter) = letters.chars().next() {
         let flag = flags
@@ -255,7 +259,7 @@ fn parse_short(
                 continue;
             }
             _ if !rest.is_empty() => rest.to_owned(),
-            _ => next().ok_or_else(|| format!("flag needs an argument: '{letter}' in -{letters}"))?,
+            _ => next().ok_or_else(|| format!("flag needs an argument: '{letter}' in -{letters}"))??,
         };
         return values.set_given(flag, &value);
     }
@@ -266,7 +270,7 @@ fn parse_short(
 pub fn check_arguments(path: &[&'static Command], parsed: &Parsed) -> Option<String> {
     let command = path[path.len() - 1];
     let wanted = match command.args {
-        PositionalArgs::Any => None,
+        PositionalArgs::Any | PositionalArgs::AtMost(_) => None,
         PositionalArgs::Exactly(wanted) => Some(wanted),
         PositionalArgs::OneOf(_) => Some(1),
     };

@@ -236,6 +236,7 @@ async fn route(context: &Context, method: &Method, uri: &Uri, headers: &HeaderMa
         RequestPath::Clean(path) => path,
         RequestPath::Unclean(cleaned) => return path::redirect(&cleaned, method, uri),
         RequestPath::Malformed => return with_type(StatusCode::BAD_REQUEST, TEXT, "400 Bad Request"),
+        RequestPath::NotText => return not_found(),
     };
     let path = path.as_str();
     if !table::is_open(path) {

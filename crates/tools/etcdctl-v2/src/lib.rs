@@ -16,7 +16,7 @@ mod parse;
 mod tests;
 
 use commands::{auth, health, keys, member, watch};
-use exit::{UNKNOWN_COMMAND, fail};
+use exit::{UNKNOWN_COMMAND, fail, usage_error};
 use parse::{CommandLine, ParseError};
 
 pub static PROGRAM: Program =
@@ -52,10 +52,14 @@ pub static ROOT: Command = Command {
 /// Parses the arguments and runs the command.
 pub fn dispatch(args: Vec<Vec<u8>>) -> Result<(), Exit> {
     match parse::parse(&PROGRAM, args) {
-        Ok(CommandLine::Run(invocation)) => match invocation.path[invocation.path.len() - 1].run {
-            Some(run) => run(&invocation),
-            None => print(&help::help(&invocation.path)),
-        },
+        Ok(CommandLine::Run(invocation)) => {
+            let command = invocation.path[invocation.path.len() - 1];
+            command.refuse_surplus(invocation.args.len()).map_err(|text| usage_error(&text))?;
+            match command.run {
+                Some(run) => run(&invocation),
+                None => print(&help::help(&invocation.path)),
+            }
+        }
         Ok(CommandLine::Help(path)) => print(&help::help(&path)),
         Ok(CommandLine::Version) => print(&ctl_common::version_text("etcdctl", "2")),
         Err(ParseError::Flag(text)) => Err(fail(ERROR, text)),

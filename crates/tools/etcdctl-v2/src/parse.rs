@@ -1,7 +1,9 @@
 //! Parses command lines like Go's flag package and etcd's v2 tool: `-name` and `--name` are the same, global flags
 //! precede the command, and its own flags may be anywhere after it.
 
-use cli::{Command, Flag, FlagType, HELP, HELP_FLAG, Invocation, Program, TypedFlag, Values};
+use cli::{Command, Flag, FlagType, HELP, HELP_FLAG, Invocation, Program, TypedFlag, Values, flag_text};
+
+use crate::commands::watch::EXEC_WATCH;
 
 /// A parsed command line.
 pub enum CommandLine {
@@ -69,7 +71,7 @@ fn first_word(
     rest: &mut Arguments,
 ) -> Result<Option<String>, ParseError> {
     while let Some(arg) = rest.next() {
-        let text = String::from_utf8_lossy(&arg).into_owned();
+        let text = flag_text(arg).map_err(ParseError::Flag)?;
         if text == "--" {
             return Ok(rest.next().map(|arg| String::from_utf8_lossy(&arg).into_owned()));
         }
@@ -83,14 +85,14 @@ fn first_word(
     Ok(None)
 }
 
-/// Whether this is two dashes and a name that begins with a letter.
-fn is_like_long_flag(text: &str) -> bool {
-    let Some(name) = text.strip_prefix("--") else { return false };
+/// Whether this is one or two dashes, a name that begins with a letter, and perhaps `=` and a value.
+fn is_like_flag(text: &str) -> bool {
+    let name = name_of(text).split('=').next().unwrap_or_default();
     name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
 /// Parses the flags and arguments of a command, in any order. An argument after the first may begin with dashes if it
-/// is not a flag, such as `-5` or the text of a certificate.
+/// does not look like a flag, such as `-5` or the text of a certificate.
 fn parse_command(
     program: &'static Program,
     path: Vec<&'static Command>,
@@ -115,13 +117,11 @@ fn parse_command(
         }
         let expects_value = !args.is_empty() && args.len() < named;
         let is_known = flags.iter().any(|flag| has_name(flag, name_of(&text).split('=').next().unwrap_or_default()));
-        // In `set k --tll 5` and `set k --tll=5`, a mistyped flag would replace the key's value.
-        let has_argument = rest.as_slice().first().is_some_and(|next| !next.starts_with(b"-"));
-        let is_assignment = text.split_once('=').is_some_and(|(flag, _)| is_like_long_flag(flag));
-        let is_mistyped = is_assignment || (text.starts_with("--") && has_argument);
+        // In `set k -tll=5`, a mistyped flag would replace the key's value. `exec-watch` passes flags on to its command.
+        let is_mistyped = is_like_flag(&text) && command.name != EXEC_WATCH.name;
         if expects_value && !is_known && !is_mistyped {
             args.push(arg);
-        } else if !set_flag(&flags, &mut values, &text, &mut rest)? {
+        } else if !set_flag(&flags, &mut values, &flag_text(arg).map_err(ParseError::Flag)?, &mut rest)? {
             return Err(unknown(&text));
         }
     }
@@ -163,7 +163,7 @@ fn set_flag(
         Some(value) => value,
         None if flag.kind == FlagType::Bool => "true".to_owned(),
         None => match rest.next() {
-            Some(value) => String::from_utf8_lossy(&value).into_owned(),
+            Some(value) => flag_text(value).map_err(ParseError::Flag)?,
             None => return Err(ParseError::Flag(format!("flag needs an argument: -{name}"))),
         },
     };

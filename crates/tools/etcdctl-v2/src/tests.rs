@@ -48,8 +48,10 @@ fn a_value_may_begin_with_dashes() {
     assert_eq!(words(&parse_line("set -- k --v")), ["k", "--v"]);
     assert_eq!(parse_line("set --ttl -5 k v").flags.get(TTL), -5);
     let unknown = |name: &str| ParseError::Flag(format!("flag provided but not defined: -{name}"));
-    assert_eq!(usage_error("set k --tll 5"), unknown("tll"));
-    assert_eq!(usage_error("set k --tll=5"), unknown("tll"));
+    for line in ["set k --tll 5", "set k --tll=5", "set k -tll 5", "set k -tll=5", "set k -tll", "set k --tll"] {
+        assert_eq!(usage_error(line), unknown("tll"), "{line}");
+    }
+    assert_eq!(words(&parse_line("exec-watch sh -c x k")), ["sh", "-c", "x", "k"]);
     assert_eq!(usage_error("rm k -x"), unknown("x"));
     assert_eq!(usage_error("get -o json k"), unknown("o"));
 }

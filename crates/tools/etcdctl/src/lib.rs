@@ -30,7 +30,7 @@ mod usage;
 mod words;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, Program, flag_list, print};
+use cli::{Command, Invocation, PositionalArgs, Program, flag_list, print};
 use ctl_common::completion::{COMPLETION, response};
 
 pub use api_version::run;
@@ -92,11 +92,21 @@ static ROOT: Command = Command {
     ..Command::DEFAULT
 };
 
-const VERSION: Command =
-    Command { name: "version", short: "Shows the version of this binary", run: Some(version), ..Command::DEFAULT };
+const VERSION: Command = Command {
+    name: "version",
+    short: "Shows the version of this binary",
+    args: PositionalArgs::AtMost(0),
+    run: Some(version),
+    ..Command::DEFAULT
+};
 
-const OPTIONS: Command =
-    Command { name: "options", short: "Lists the global command-line options", run: Some(options), ..Command::DEFAULT };
+const OPTIONS: Command = Command {
+    name: "options",
+    short: "Lists the global command-line options",
+    args: PositionalArgs::AtMost(0),
+    run: Some(options),
+    ..Command::DEFAULT
+};
 
 /// The parser handles this command.
 const HELP: Command =

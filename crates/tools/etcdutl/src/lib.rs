@@ -77,13 +77,20 @@ static ROOT: Command = Command {
             run: Some(offline::hash_kv),
             ..Command::DEFAULT
         },
-        Command { name: "version", short: "Shows the version of this binary", run: Some(version), ..Command::DEFAULT },
+        Command {
+            name: "version",
+            short: "Shows the version of this binary",
+            args: PositionalArgs::AtMost(0),
+            run: Some(version),
+            ..Command::DEFAULT
+        },
         Command {
             name: "backup",
             short: "Copies the data directory of a member, with its v2 keys",
             example: "  @NAME@ backup --data-dir default.etcd --backup-dir copy.etcd --with-v3\n  etcd --data-dir \
                       copy.etcd --force-new-cluster",
             flags: backup::FLAGS,
+            args: PositionalArgs::AtMost(0),
             run: Some(backup::run),
             ..Command::DEFAULT
         },
@@ -110,6 +117,7 @@ const DEFRAG: Command = Command {
     short: "Defragments the database of a data directory",
     example: "  @NAME@ defrag --data-dir default.etcd",
     flags: DEFRAG_FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(defrag),
     ..Command::DEFAULT
 };

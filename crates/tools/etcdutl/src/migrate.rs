@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, parse_int};
+use cli::{Command, Invocation, PositionalArgs, parse_int};
 use ctl_common::{log, offline};
 use datadir::restore::{self, MigrateResult, Obstacle};
 use gotext::quote;
@@ -26,6 +26,7 @@ pub const COMMAND: Command = Command {
            the member, let it take a snapshot, or run 'etcdctl downgrade enable'.",
     example: "  # before a downgrade from 3.6 to 3.5\n  @NAME@ migrate --data-dir default.etcd --target-version 3.5",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(run),
     ..Command::DEFAULT
 };

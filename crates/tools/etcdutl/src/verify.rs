@@ -4,7 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use ctl_common::archive::scratch::{self, SCRATCH_DIR};
 use ctl_common::offline;
 use ctl_common::print::{Format, WRITE_OUT};
@@ -28,6 +28,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ verify --data-dir default.etcd\n  @NAME@ verify --data-dir default.etcd --wal-dir /fast/wal -w \
               json",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(run),
     generation: 1,
     ..Command::DEFAULT

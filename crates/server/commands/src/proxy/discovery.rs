@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation};
+use cli::{Command, Invocation, PositionalArgs};
 
 use super::discovery_server::{self, DiscoveryServerOptions};
 use super::{log, refused};
@@ -20,6 +20,7 @@ pub const COMMAND: Command = Command {
         long: "Serves the paths of the public discovery service on top of a cluster with the v2 API: /new?size=N returns a URL for \
                --discovery.",
         flags: FLAGS,
+        args: PositionalArgs::AtMost(0),
         run: Some(start),
         ..Command::DEFAULT
     }],

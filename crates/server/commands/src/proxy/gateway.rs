@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Invocation};
+use cli::{Command, Invocation, PositionalArgs};
 use gotext::Url;
 use proxy::gateway::{Endpoint, Options, serve};
 use tokio::sync::watch;
@@ -25,6 +25,7 @@ pub const COMMAND: Command = Command {
         short: "Starts the gateway",
         long: "Accepts TCP connections and forwards each to an available endpoint.",
         flags: FLAGS,
+        args: PositionalArgs::AtMost(0),
         run: Some(start),
         ..Command::DEFAULT
     }],

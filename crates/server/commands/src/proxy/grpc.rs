@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, TypedFlag, Values};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values};
 use http::{Request, Response};
 use proxy::grpc::{ConnectionOptions, Listener, Options, Registration, Socket, serve};
 use sockets::listen::{ConnectionLimits, Listening, SocketFile, open_files};
@@ -33,6 +33,7 @@ pub const COMMAND: Command = Command {
         short: "Starts the gRPC proxy",
         long: "Serves the v3 API by forwarding calls to a cluster. Equal watches and reads of several clients are combined.",
         flags: FLAGS,
+        args: PositionalArgs::AtMost(0),
         run: Some(start),
         ..Command::DEFAULT
     }],

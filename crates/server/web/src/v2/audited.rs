@@ -116,7 +116,7 @@ fn login_of(headers: &axum::http::HeaderMap) -> Option<String> {
 fn describe(request: &Request) -> (&'static str, Description) {
     let path = match path::classify(request.uri()) {
         RequestPath::Clean(path) => path,
-        RequestPath::Unclean(_) | RequestPath::Malformed => request.uri().path().to_owned(),
+        RequestPath::Unclean(_) | RequestPath::Malformed | RequestPath::NotText => request.uri().path().to_owned(),
     };
     let (method, (root, rest)) = (request.method(), below(&path).unwrap_or((&path, "")));
     let is_read = matches!(*method, Method::GET | Method::HEAD);

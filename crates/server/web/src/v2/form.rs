@@ -28,7 +28,7 @@ const NAMES: [&str; 14] = [
     "value",
 ];
 
-/// Why the parameters can't be read. The texts are Go's.
+/// Why the parameters can't be read. The texts are Go's, where Go has the error.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FormError {
     #[error("http: POST too large")]
@@ -39,6 +39,9 @@ pub(super) enum FormError {
     Escape(Vec<u8>),
     #[error("mime: {0}")]
     MediaType(&'static str),
+    /// The tree holds only text, so the value would come back changed.
+    #[error("\"{0}\" is not UTF-8")]
+    NotText(String),
 }
 
 /// The first value of each known parameter.
@@ -74,17 +77,18 @@ impl Form {
     pub(super) fn add(&mut self, text: &[u8]) -> Result<(), FormError> {
         let mut outcome = Ok(());
         for pair in text.split(|c| *c == b'&').filter(|pair| !pair.is_empty()) {
-            match read_pair(pair) {
-                Ok((name, value)) => {
-                    if NAMES.contains(&name.as_str()) && self.get(&name).is_none() {
-                        self.0.push((name, value));
-                    }
-                }
-                Err(error) if outcome.is_ok() => outcome = Err(error),
-                Err(_) => {}
-            }
+            let added = read_pair(pair).and_then(|(name, value)| self.add_pair(name, value));
+            outcome = outcome.and(added);
         }
         outcome
+    }
+
+    fn add_pair(&mut self, name: String, value: Vec<u8>) -> Result<(), FormError> {
+        if NAMES.contains(&name.as_str()) && self.get(&name).is_none() {
+            let Ok(value) = String::from_utf8(value) else { return Err(FormError::NotText(name)) };
+            self.0.push((name, value));
+        }
+        Ok(())
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
@@ -99,17 +103,14 @@ impl Form {
     }
 }
 
-fn read_pair(pair: &[u8]) -> Result<(String, String), FormError> {
+fn read_pair(pair: &[u8]) -> Result<(String, Vec<u8>), FormError> {
     if pair.contains(&b';') {
         return Err(FormError::Semicolon);
     }
     let end = pair.iter().position(|c| *c == b'=');
     let (name, value) = end.map_or((pair, &b""[..]), |end| (&pair[..end], &pair[end + 1..]));
-    let text = |escaped: &[u8]| match unescape(escaped, true) {
-        Some(bytes) => Ok(state::v2::text(&bytes)),
-        None => Err(FormError::Escape(bad_escape(escaped).to_vec())),
-    };
-    Ok((text(name)?, text(value)?))
+    let bytes = |escaped: &[u8]| unescape(escaped, true).ok_or_else(|| FormError::Escape(bad_escape(escaped).to_vec()));
+    Ok((state::v2::text(&bytes(name)?), bytes(value)?))
 }
 
 /// The first invalid escape, cut to three bytes, as in Go's error text. Empty if there is none.

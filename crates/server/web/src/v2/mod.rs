@@ -59,7 +59,7 @@ impl V2 {
         match path::classify(uri) {
             RequestPath::Clean(path) => path.starts_with("/v2/"),
             RequestPath::Unclean(_) => true,
-            RequestPath::Malformed => uri.path().starts_with("/v2/"),
+            RequestPath::Malformed | RequestPath::NotText => uri.path().starts_with("/v2/"),
         }
     }
 
@@ -69,6 +69,7 @@ impl V2 {
             RequestPath::Clean(path) => path,
             RequestPath::Unclean(cleaned) => return path::redirect(&cleaned, request.method(), request.uri()),
             RequestPath::Malformed => return response::bad_request(),
+            RequestPath::NotText => return response::refusal(&params::path_is_not_text()),
         };
         let (parts, body) = request.into_parts();
         let account = &peer_of(&parts.extensions).account;

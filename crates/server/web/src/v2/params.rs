@@ -73,6 +73,11 @@ pub(super) fn parse(method: &Method, form: &Form, path: &str, now: i64) -> Resul
     Ok(Params { request, no_value_on_success })
 }
 
+/// The tree holds only text. With replacement characters, keys that differ only in other bytes would be one key.
+pub(super) fn path_is_not_text() -> V2Error {
+    refused(ErrorCode::InvalidField, "the path is not UTF-8")
+}
+
 /// The expiration time. Overflows wrap, as in etcd.
 fn end_of(ttl: u64, now: i64) -> i64 {
     now.wrapping_add((ttl as i64).wrapping_mul(1_000_000_000))

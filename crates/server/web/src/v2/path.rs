@@ -15,12 +15,17 @@ pub(crate) enum RequestPath {
     Unclean(Vec<u8>),
     /// The path has an invalid escape.
     Malformed,
+    /// The path is clean, but not UTF-8.
+    NotText,
 }
 
 pub(crate) fn classify(uri: &Uri) -> RequestPath {
     let Some(path) = unescape(uri.path().as_bytes(), false) else { return RequestPath::Malformed };
     let cleaned = clean(&path);
-    if cleaned == path { RequestPath::Clean(state::v2::text(&path)) } else { RequestPath::Unclean(cleaned) }
+    if cleaned != path {
+        return RequestPath::Unclean(cleaned);
+    }
+    String::from_utf8(path).map_or(RequestPath::NotText, RequestPath::Clean)
 }
 
 /// Decodes `%xx`, and with `plus` also `+`, as in queries and forms. `None` if an escape is invalid.

@@ -88,6 +88,6 @@ fn paths_are_unescaped_and_classified() {
     assert_eq!(of("/v2/keys/a%2Fb"), RequestPath::Clean("/v2/keys/a/b".into()));
     assert_eq!(of("/v2//keys/%2e%2E/x/"), RequestPath::Unclean(b"/v2/x/".to_vec()));
     assert_eq!(of("/v2/keys/%zz"), RequestPath::Malformed);
-    assert_eq!(of("/v2/keys/%ff"), RequestPath::Clean("/v2/keys/\u{fffd}".into()));
+    assert_eq!(of("/v2/keys/%ff"), RequestPath::NotText);
     assert_eq!(of("/"), RequestPath::Clean("/".into()));
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, TypedFlag};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag};
 use datadir::restore::{self, BackupOptions, MemberDir, OmittedEntries};
 
 use crate::offline::{disk, is_locked, retry_while_locked, tool_error};
@@ -31,6 +31,7 @@ pub const COMMAND: Command = Command {
     long: "The copy contains the v2 keys, and with --with-v3 also the v3 keys. Start a new cluster from it with:\netcd \
            --data-dir <backup-dir> --force-new-cluster",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(run),
     ..Command::DEFAULT
 };

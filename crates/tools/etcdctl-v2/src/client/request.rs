@@ -62,7 +62,7 @@ impl Request {
     }
 
     /// A request on a key, with `parameters` in the query and `form` in the body.
-    pub fn for_key(method: Method, key: &[u8], parameters: &[(&str, &[u8])], form: &[(&str, &[u8])]) -> Request {
+    pub fn for_key(method: Method, key: &str, parameters: &[(&str, &[u8])], form: &[(&str, &[u8])]) -> Request {
         Request {
             query: encode(parameters),
             content_type: (method != Method::GET).then_some(FORM),
@@ -84,8 +84,8 @@ pub fn canonical(path: &str) -> String {
     if path.ends_with('/') && clean != "/" { clean + "/" } else { clean }
 }
 
-fn key_path(key: &[u8]) -> String {
-    format!("/v2/keys{}", percent_encode(canonical(&String::from_utf8_lossy(key)).as_bytes(), IN_PATHS))
+fn key_path(key: &str) -> String {
+    format!("/v2/keys{}", percent_encode(canonical(key).as_bytes(), IN_PATHS))
 }
 
 /// Escapes a name as a path segment.
@@ -114,14 +114,14 @@ mod tests {
             ("//d//", "/v2/keys/d/"),
             ("a b?c=1%/é", "/v2/keys/a%20b%3Fc=1%25/%C3%A9"),
         ] {
-            assert_eq!(key_path(key.as_bytes()), path);
+            assert_eq!(key_path(key), path);
         }
     }
 
     #[test]
     fn parameters_and_forms() {
         let form = [("ttl", &b"5"[..]), ("value", b"a b&c")];
-        let request = Request::for_key(Method::PUT, b"k", &[("prevValue", b"a&b")], &form);
+        let request = Request::for_key(Method::PUT, "k", &[("prevValue", b"a&b")], &form);
         assert_eq!(
             (request.target("/sub/").as_str(), request.body.as_str()),
             ("/sub/v2/keys/k?prevValue=a%26b", "ttl=5&value=a+b%26c")

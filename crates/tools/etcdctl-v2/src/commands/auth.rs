@@ -166,7 +166,7 @@ const ROLES: Resource = Resource { collection: "roles", title: "Role", missing: 
 impl Resource {
     /// The only argument.
     fn name(&self, invocation: &Invocation) -> Result<String, Exit> {
-        if invocation.args.len() == 1 { Ok(invocation.text(0)) } else { Err(fail(ERROR, self.missing)) }
+        if invocation.args.len() == 1 { invocation.name(0) } else { Err(fail(ERROR, self.missing)) }
     }
 
     fn path(&self, name: &str) -> String {

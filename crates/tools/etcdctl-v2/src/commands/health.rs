@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use ctl_common::signals::wait_for_interrupt;
 use serde_json::Value;
 
@@ -22,6 +22,7 @@ pub const COMMAND: Command = Command {
     name: "cluster-health",
     short: "check the health of each member",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(cluster_health),
     ..Command::DEFAULT
 };

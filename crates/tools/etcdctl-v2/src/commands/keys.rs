@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Invocation, TypedFlag, print};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, print};
 use http::Method;
 
 use crate::client::cluster::{Cluster, RequestError};
@@ -32,6 +32,7 @@ pub const MK: Command = Command {
     short: "create a key that does not exist yet",
     long: DASHES,
     flags: MK_FLAGS,
+    args: PositionalArgs::AtMost(2),
     run: Some(mk),
     ..Command::DEFAULT
 };
@@ -40,6 +41,7 @@ pub const MKDIR: Command = Command {
     args_usage: "<key>",
     short: "create a directory that does not exist yet",
     flags: &[TTL.flag],
+    args: PositionalArgs::AtMost(1),
     run: Some(|invocation| directory(invocation, &[("dir", b"true"), ("prevExist", b"false")])),
     ..Command::DEFAULT
 };
@@ -56,6 +58,7 @@ pub const RM: Command = Command {
     args_usage: "<key>",
     short: "remove a key or a directory",
     flags: RM_FLAGS,
+    args: PositionalArgs::AtMost(1),
     run: Some(rm),
     ..Command::DEFAULT
 };
@@ -63,6 +66,7 @@ pub const RMDIR: Command = Command {
     name: "rmdir",
     args_usage: "<key>",
     short: "remove an empty directory or a key",
+    args: PositionalArgs::AtMost(1),
     run: Some(|invocation| remove(invocation, &[("dir", b"true")])),
     ..Command::DEFAULT
 };
@@ -71,6 +75,7 @@ pub const GET: Command = Command {
     args_usage: "<key>",
     short: "show the value of a key",
     flags: &[SORT.flag, QUORUM.flag],
+    args: PositionalArgs::AtMost(1),
     run: Some(get),
     ..Command::DEFAULT
 };
@@ -87,6 +92,7 @@ pub const LS: Command = Command {
     args_usage: "[key]",
     short: "list a directory",
     flags: LS_FLAGS,
+    args: PositionalArgs::AtMost(1),
     run: Some(ls),
     ..Command::DEFAULT
 };
@@ -103,6 +109,7 @@ pub const SET: Command = Command {
     short: "set the value of a key",
     long: DASHES,
     flags: SET_FLAGS,
+    args: PositionalArgs::AtMost(2),
     run: Some(set),
     ..Command::DEFAULT
 };
@@ -111,6 +118,7 @@ pub const SETDIR: Command = Command {
     args_usage: "<key>",
     short: "create a directory",
     flags: &[TTL.flag],
+    args: PositionalArgs::AtMost(1),
     run: Some(|invocation| directory(invocation, &[("dir", b"true")])),
     ..Command::DEFAULT
 };
@@ -120,6 +128,7 @@ pub const UPDATE: Command = Command {
     short: "set the value of an existing key",
     long: DASHES,
     flags: &[TTL.flag],
+    args: PositionalArgs::AtMost(2),
     run: Some(|invocation| put(invocation, &[("prevExist", b"true")])),
     ..Command::DEFAULT
 };
@@ -128,6 +137,7 @@ pub const UPDATEDIR: Command = Command {
     args_usage: "<key>",
     short: "change the time to live of a directory",
     flags: &[TTL.flag],
+    args: PositionalArgs::AtMost(1),
     run: Some(|invocation| directory(invocation, &[("dir", b"true"), ("prevExist", b"true")])),
     ..Command::DEFAULT
 };
@@ -135,8 +145,12 @@ pub const UPDATEDIR: Command = Command {
 type Pairs<'a> = [(&'a str, &'a [u8])];
 
 /// The first argument, which every command but `ls` requires.
-pub fn key(invocation: &Invocation) -> Result<&[u8], Exit> {
-    invocation.args.first().map(Vec::as_slice).ok_or_else(|| usage_error("key required"))
+pub fn key(invocation: &Invocation) -> Result<&str, Exit> {
+    key_text(invocation.args.first().ok_or_else(|| usage_error("key required"))?)
+}
+
+pub fn key_text(key: &[u8]) -> Result<&str, Exit> {
+    str::from_utf8(key).map_err(|_| usage_error("a key must be UTF-8"))
 }
 
 /// The value: the second argument, or all of standard input.
@@ -159,12 +173,7 @@ fn bool_text(value: bool) -> &'static [u8] {
     if value { b"true" } else { b"false" }
 }
 
-async fn read(
-    invocation: &Invocation,
-    cluster: &mut Cluster,
-    key: &[u8],
-    recursive: bool,
-) -> Result<KeyResponse, Exit> {
+async fn read(invocation: &Invocation, cluster: &mut Cluster, key: &str, recursive: bool) -> Result<KeyResponse, Exit> {
     let (quorum, sorted) = (bool_text(invocation.flags.get(QUORUM)), bool_text(invocation.flags.get(SORT)));
     let parameters = [("quorum", quorum), ("recursive", bool_text(recursive)), ("sorted", sorted)];
     send(cluster, &Request::for_key(Method::GET, key, &parameters, &[])).await
@@ -182,7 +191,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn ls(invocation: &Invocation) -> Result<(), Exit> {
-    let key = invocation.args.first().map_or(&b"/"[..], Vec::as_slice);
+    let key = if invocation.args.is_empty() { "/" } else { key(invocation)? };
     with_cluster(invocation, async |cluster| {
         let response = read(invocation, cluster, key, invocation.flags.get(RECURSIVE)).await?;
         if invocation.flags.get(OUTPUT) != "simple" {
@@ -218,8 +227,16 @@ fn ttl(invocation: &Invocation) -> String {
 }
 
 fn set(invocation: &Invocation) -> Result<(), Exit> {
-    let (index, value) = (index_text(invocation.flags.get(SWAP_WITH_INDEX)), invocation.flags.get(SWAP_WITH_VALUE));
-    put(invocation, &conditions(&index, value))
+    let index = index_text(invocation.flags.get(SWAP_WITH_INDEX));
+    put(invocation, &conditions(&index, expected_value(invocation, SWAP_WITH_VALUE)?))
+}
+
+/// The value that a key must have; empty for any. An empty flag must not turn a conditional change into a plain one.
+fn expected_value(invocation: &Invocation, typed: TypedFlag<String>) -> Result<&str, Exit> {
+    match invocation.flags.get(typed) {
+        "" if invocation.flags.is_given(typed) => Err(usage_error(&format!("--{} cannot be empty", typed.flag.name))),
+        value => Ok(value),
+    }
 }
 
 /// An index as an unsigned number, like in etcd; empty if it is 0.
@@ -275,7 +292,7 @@ fn rm(invocation: &Invocation) -> Result<(), Exit> {
     let is_given = |typed: TypedFlag<bool>, name: &'static str| flags.get(typed).then_some((name, &b"true"[..]));
     let index = index_text(invocation.flags.get(WITH_INDEX));
     let mut parameters: Vec<(&str, &[u8])> = is_given(DIR, "dir").into_iter().collect();
-    parameters.extend(conditions(&index, flags.get(WITH_VALUE)));
+    parameters.extend(conditions(&index, expected_value(invocation, WITH_VALUE)?));
     parameters.extend(is_given(RECURSIVE, "recursive"));
     remove(invocation, &parameters)
 }

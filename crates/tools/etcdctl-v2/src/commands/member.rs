@@ -65,7 +65,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 2 {
         return Err(fail(ERROR, "Provide a name and a single member peerURL"));
     }
-    let name = invocation.text(0);
+    let name = invocation.name(0)?;
     with_cluster(invocation, async |cluster| {
         let added = members::add(cluster, &invocation.text(1)).await.map_err(plain_error)?;
         print(&format!("Added member named {name} with ID {} to cluster\n", added.id))?;

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Invocation, TypedFlag, print};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, print};
 use ctl_common::signals::{start_error, wait_for_interrupt};
 use http::Method;
 use tokio::process::Command as Process;
@@ -12,7 +12,7 @@ use tokio::process::Command as Process;
 use crate::client::cluster::{Cluster, RequestError};
 use crate::client::node::KeyResponse;
 use crate::client::request::Request;
-use crate::commands::keys::key;
+use crate::commands::keys::{key, key_text};
 use crate::exit::{SERVER_ERROR, fail, server_error, usage_error, with_cluster};
 use crate::global_flags::OUTPUT;
 
@@ -33,6 +33,7 @@ pub const WATCH: Command = Command {
     args_usage: "<key>",
     short: "watch a key for changes",
     flags: WATCH_FLAGS,
+    args: PositionalArgs::AtMost(1),
     run: Some(watch),
     ..Command::DEFAULT
 };
@@ -50,14 +51,14 @@ pub const EXEC_WATCH: Command = Command {
 
 /// Requests the events of a key one after another.
 struct EventPoller<'a> {
-    key: &'a [u8],
+    key: &'a str,
     recursive: &'static [u8],
     /// The first index to watch; 0 means the next event.
     from: u64,
 }
 
 impl<'a> EventPoller<'a> {
-    fn new(invocation: &Invocation, key: &'a [u8]) -> EventPoller<'a> {
+    fn new(invocation: &Invocation, key: &'a str) -> EventPoller<'a> {
         let recursive: &[u8] = if invocation.flags.get(RECURSIVE) { b"true" } else { b"false" };
         let after = invocation.flags.get(AFTER).cast_unsigned();
         EventPoller { key, recursive, from: if after == 0 { 0 } else { after.wrapping_add(1) } }
@@ -132,7 +133,7 @@ fn key_and_command(invocation: &Invocation) -> Option<(&[u8], &[Vec<u8>])> {
 
 fn exec_watch(invocation: &Invocation) -> Result<(), Exit> {
     let (key, command) = key_and_command(invocation).ok_or_else(|| usage_error("key and command to exec required"))?;
-    let watcher = EventPoller::new(invocation, key);
+    let watcher = EventPoller::new(invocation, key_text(key)?);
     with_cluster(invocation, async |cluster| {
         each_event(cluster, watcher, |response| {
             if response.node.dir {

@@ -8,7 +8,6 @@ use cli::Command;
 pub const COMMAND: Command = Command {
     name: "archive",
     short: "Shows the state of the continuous archive, and restores deleted keys from it",
-    is_strict: true,
     subcommands: &[status::COMMAND, undelete::COMMAND],
     generation: 1,
     ..Command::DEFAULT

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cli::exit::Exit;
-use cli::{Command, Invocation};
+use cli::{Command, Invocation, PositionalArgs};
 use client::concurrency::prefix_end;
 use client::methods;
 use ctl_common::print::AuthOutput;
@@ -63,6 +63,7 @@ pub const COMMAND: Command = Command {
                 "  @NAME@ role grant-permission writer readwrite app/a app/m",
             ),
             flags: RANGES,
+            args: PositionalArgs::AtMost(4),
             run: Some(grant_permission),
             ..Command::DEFAULT
         },
@@ -72,6 +73,7 @@ pub const COMMAND: Command = Command {
             short: "Revokes a permission from a role",
             example: "  @NAME@ role revoke-permission reader app/ --prefix",
             flags: RANGES,
+            args: PositionalArgs::AtMost(3),
             run: Some(revoke_permission),
             ..Command::DEFAULT
         },
@@ -167,10 +169,10 @@ fn keys(invocation: &Invocation, args: &[Vec<u8>]) -> Result<(Bytes, Bytes), Exi
     let (prefix, from_key) = (invocation.flags.get(PREFIX), invocation.flags.get(FROM_KEY));
     let key = args[0].clone();
     let end = match args.get(1) {
-        Some(_) if prefix && !key.is_empty() => {
+        Some(_) if prefix => {
             return Err(Exit::bad_args("unexpected endkey argument with --prefix flag"));
         }
-        Some(_) if from_key && !key.is_empty() => {
+        Some(_) if from_key => {
             return Err(Exit::bad_args("unexpected endkey argument with --from-key flag"));
         }
         _ if prefix && from_key => {
@@ -178,8 +180,8 @@ fn keys(invocation: &Invocation, args: &[Vec<u8>]) -> Result<(Bytes, Bytes), Exi
         }
         _ if from_key || prefix && key.is_empty() => ZERO.to_vec(),
         _ if prefix => prefix_end(&key).to_vec(),
-        Some(end) if !key.is_empty() => end.clone(),
-        _ => Vec::new(),
+        Some(end) => end.clone(),
+        None => Vec::new(),
     };
     let key = if key.is_empty() { ZERO.to_vec() } else { key };
     Ok((key.into(), end.into()))

@@ -20,7 +20,6 @@ pub use self::replace::COMMAND as REPLACE;
 pub const AUTOPILOT: Command = Command {
     name: "autopilot",
     short: "Shows and controls the automatic changes of members and of the leader",
-    is_strict: true,
     subcommands: &[status::COMMAND, settings::PAUSE, settings::RESUME, settings::SET_SIZE],
     generation: 1,
     ..Command::DEFAULT

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, TypedFlag};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag};
 
 mod cleanup;
 mod datascale;
@@ -44,6 +44,7 @@ pub const COMMAND: Command = Command {
                    standard deviation is at most 0.1s.",
             example: "  @NAME@ check perf\n  @NAME@ check perf --load=m --auto-compact --auto-defrag",
             flags: PERF_FLAGS,
+            args: PositionalArgs::AtMost(0),
             run: Some(perf::run),
             ..Command::DEFAULT
         },
@@ -56,6 +57,7 @@ pub const COMMAND: Command = Command {
                    by 1000;\nvalues of 1024 bytes.",
             example: "  @NAME@ check datascale --load=s --auto-compact --auto-defrag",
             flags: &[LOAD.flag, PREFIX.with_default("/etcdctl-check-datascale/").flag, COMPACT.flag, DEFRAG.flag],
+            args: PositionalArgs::AtMost(0),
             run: Some(datascale::run),
             ..Command::DEFAULT
         },

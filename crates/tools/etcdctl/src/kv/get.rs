@@ -1,7 +1,7 @@
 //! `get`
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, TypedFlag, Values};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values};
 use client::{Client, methods, streams};
 use ctl_common::key_range::{self, FROM_KEY, PREFIX};
 use ctl_common::print::{Format, Output, Printer};
@@ -41,6 +41,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ get k --rev 7 --consistency s",
     ),
     flags: FLAGS,
+    args: PositionalArgs::AtMost(2),
     run: Some(run),
     ..Command::DEFAULT
 };

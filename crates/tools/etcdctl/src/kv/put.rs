@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, Values, parse_int};
+use cli::{Command, Invocation, PositionalArgs, Values, parse_int};
 use client::methods;
 use ctl_common::print::Output;
 use proto::etcdserverpb::PutRequest;
@@ -33,6 +33,7 @@ pub const COMMAND: Command = Command {
            flag:\n\n  put <key> -- <value>\n  put -- <key> <value>\n\nWithout --lease, the key is detached from its \
            lease. --ignore-lease keeps the current one.",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(2),
     run: Some(run),
     ..Command::DEFAULT
 };

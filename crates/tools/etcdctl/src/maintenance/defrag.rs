@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use client::methods;
 use ctl_common::offline;
 use gotext::format_duration;
@@ -25,6 +25,7 @@ pub const COMMAND: Command = Command {
     short: "Defragments the database of each endpoint",
     example: "  @NAME@ defrag --cluster",
     flags: FLAGS,
+    args: PositionalArgs::AtMost(0),
     run: Some(run),
     ..Command::DEFAULT
 };

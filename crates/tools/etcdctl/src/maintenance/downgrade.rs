@@ -1,7 +1,7 @@
 //! `downgrade`: prepares the cluster for members of the previous release.
 
 use cli::exit::Exit;
-use cli::{Command, Invocation};
+use cli::{Command, Invocation, PositionalArgs};
 use client::methods;
 use ctl_common::print::Output;
 use proto::etcdserverpb::DowngradeRequest;
@@ -32,6 +32,7 @@ pub const COMMAND: Command = Command {
         Command {
             name: "cancel",
             short: "Cancels the current downgrade",
+            args: PositionalArgs::AtMost(0),
             run: Some(|invocation| send(invocation, DowngradeAction::Cancel, "cancel", String::new())),
             ..Command::DEFAULT
         },

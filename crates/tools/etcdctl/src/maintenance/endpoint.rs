@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, methods};
 use ctl_common::print::{Format, Health, Output, health_line};
 use proto::errors::ClientError;
@@ -27,6 +27,7 @@ pub const COMMAND: Command = Command {
             name: "health",
             short: "Checks the health of each endpoint",
             example: "  @NAME@ endpoint health --cluster",
+            args: PositionalArgs::AtMost(0),
             run: Some(health),
             ..Command::DEFAULT
         },
@@ -38,6 +39,7 @@ pub const COMMAND: Command = Command {
                    line for each endpoint: endpoint, ID, version, storage version, db size, in use,\npercentage not in \
                    use, quota, is leader, is learner, raft term, raft index, raft applied index, errors,\ndowngrade \
                    target version, downgrade enabled.",
+            args: PositionalArgs::AtMost(0),
             run: Some(status),
             ..Command::DEFAULT
         },
@@ -46,6 +48,7 @@ pub const COMMAND: Command = Command {
             short: "Shows the hash of the key history of each endpoint",
             example: "  @NAME@ endpoint hashkv --cluster               # equal for consistent members",
             flags: HASHKV_FLAGS,
+            args: PositionalArgs::AtMost(0),
             run: Some(hashkv),
             ..Command::DEFAULT
         },

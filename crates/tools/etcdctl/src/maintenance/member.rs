@@ -1,7 +1,7 @@
 //! `member`
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, TypedFlag, parse_uint};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, parse_uint};
 use client::methods;
 use ctl_common::print::Output;
 use proto::etcdserverpb::{
@@ -61,6 +61,7 @@ pub const COMMAND: Command = Command {
             long: "Lists all members of the cluster.\n\nThe simple format has one line for each member: ID, status, \
                    name, peer addresses, client addresses, is learner.",
             flags: LIST_FLAGS,
+            args: PositionalArgs::AtMost(0),
             run: Some(list),
             ..Command::DEFAULT
         },

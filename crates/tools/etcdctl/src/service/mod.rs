@@ -25,7 +25,6 @@ pub const COMMAND: Command = Command {
     name: "service",
     short: "Registers instances of services, and shows their health",
     generation: 2,
-    is_strict: true,
     subcommands: &[
         register::COMMAND,
         run::COMMAND,

@@ -15,7 +15,6 @@ pub const COMMAND: Command = Command {
     long: "Lists, checks, reads and restores a continuous archive.\n\n\
            The URL is the members' value of --archive-to: a directory, s3://, gs:// or az://. These commands need no\n\
            running member, and never change the archive.",
-    is_strict: true,
     subcommands: &[list::COMMAND, verify::COMMAND, restore::COMMAND, history::GET, history::CHANGES, keygen::COMMAND],
     generation: 1,
     ..Command::DEFAULT

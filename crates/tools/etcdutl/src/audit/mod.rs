@@ -10,7 +10,6 @@ use ctl_common::print::{Format, WRITE_OUT};
 pub const COMMAND: Command = Command {
     name: "audit",
     short: "Checks audit logs and their policies",
-    is_strict: true,
     subcommands: &[verify::COMMAND, explain::COMMAND],
     generation: 1,
     ..Command::DEFAULT

@@ -109,7 +109,6 @@ pub const CLUSTER: Command = Command {
             ..Command::DEFAULT
         },
     ],
-    is_strict: true,
     generation: 2,
     ..Command::DEFAULT
 };

@@ -14,6 +14,9 @@ pub fn parse(line: &str) -> Result<Compare, String> {
     let (Some(key), Some(operator), Some(value)) = (&parts.key, &parts.operator, &parts.value) else {
         return Err(format!("{}; got {target_name}{}", malformed(), parts.got()));
     };
+    if parts.has_surplus {
+        return Err(format!("{} (text follows the value; write each comparison in a line of its own)", malformed()));
+    }
     let result = match operator.as_str() {
         "=" => CompareResult::Equal,
         "!=" => CompareResult::NotEqual,
@@ -44,6 +47,7 @@ struct Parts {
     key: Option<Bytes>,
     operator: Option<String>,
     value: Option<Bytes>,
+    has_surplus: bool,
 }
 
 impl Parts {
@@ -55,8 +59,9 @@ impl Parts {
         let Some(rest) = rest.strip_prefix(')').and_then(after_blanks) else { return parts };
         let (operator, rest) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
         parts.operator = Some(operator.to_owned());
-        let Some((value, _)) = after_blanks(rest).and_then(unquote_prefix) else { return parts };
+        let Some((value, rest)) = after_blanks(rest).and_then(unquote_prefix) else { return parts };
         parts.value = Some(value.into());
+        parts.has_surplus = !rest.trim().is_empty();
         parts
     }
 
@@ -81,12 +86,7 @@ mod tests {
     fn every_target_and_operator() {
         for (line, target, result, union) in [
             (r#"val("k") = "v""#, CompareTarget::Value, CompareResult::Equal, TargetUnion::Value("v".into())),
-            (
-                r#"value("k") != "\x41" rest"#,
-                CompareTarget::Value,
-                CompareResult::NotEqual,
-                TargetUnion::Value("A".into()),
-            ),
+            (r#"value("k") != "\x41""#, CompareTarget::Value, CompareResult::NotEqual, TargetUnion::Value("A".into())),
             (r#"ver("k") > "1""#, CompareTarget::Version, CompareResult::Greater, TargetUnion::Version(1)),
             (r#"c("k")  <  "2""#, CompareTarget::Create, CompareResult::Less, TargetUnion::CreateRevision(2)),
             (r#"mod("k") = "-3""#, CompareTarget::Mod, CompareResult::Equal, TargetUnion::ModRevision(-3)),

@@ -4,7 +4,8 @@
 mod compare;
 mod request;
 
-use std::io::BufRead;
+use std::io::{BufRead, BufReader, IsTerminal};
+use std::time::Duration;
 
 use cli::exit::{Exit, INVALID_INPUT};
 use cli::{Command, Invocation, print};
@@ -32,6 +33,9 @@ pub const COMMAND: Command = Command {
     ..Command::DEFAULT
 };
 
+/// How long to wait for the end of the input. A program may keep its pipe open until it has the response.
+const END_OF_INPUT_WAIT: Duration = Duration::from_millis(100);
+
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if !invocation.args.is_empty() {
         return Err(Exit::bad_args("txn command does not accept argument"));
@@ -41,19 +45,22 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let prompt = |text: &str| if interactive { print(&format!("{text}\n")) } else { Ok(()) };
         prompt("compares:")?;
         // This waits for the first byte, so it comes after the prompt.
-        let mut input = text(std::io::stdin().lock())?;
+        let mut input = text(BufReader::new(std::io::stdin()))?;
         let compare = read(&mut input, |line| compare::parse(line).map_err(invalid))?;
         prompt("success requests (get, put, del):")?;
         let success = read(&mut input, request::parse)?;
         prompt("failure requests (get, put, del):")?;
         let failure = read(&mut input, request::parse)?;
-        let response = ctx.client.call(&methods::TXN, TxnRequest { compare, success, failure }).await?;
+        if !std::io::stdin().is_terminal() && has_more_text(input) {
+            return Err(invalid("text follows the third empty line, which ends the transaction".to_owned()));
+        }
+        let response = ctx.timed_client().call(&methods::TXN, TxnRequest { compare, success, failure }).await?;
         ctx.printer.print(&Output::Txn(&response))
     })
 }
 
 /// Detects the encoding of the input. UTF-16 can only come from a file, so it is read to the end.
-fn text(mut input: impl BufRead + 'static) -> Result<Box<dyn BufRead>, Exit> {
+fn text(mut input: impl BufRead + Send + 'static) -> Result<Box<dyn BufRead + Send>, Exit> {
     let unreadable = |error: std::io::Error| invalid(error.to_string());
     if !gotext::is_utf16(input.fill_buf().map_err(unreadable)?) {
         return Ok(Box::new(input));
@@ -61,6 +68,20 @@ fn text(mut input: impl BufRead + 'static) -> Result<Box<dyn BufRead>, Exit> {
     let mut bytes = Vec::new();
     input.read_to_end(&mut bytes).map_err(unreadable)?;
     Ok(Box::new(std::io::Cursor::new(gotext::decode_text(bytes).map_err(invalid)?)))
+}
+
+/// Whether anything but whitespace is left. One empty line too many would otherwise drop requests, or move them to the
+/// other branch.
+fn has_more_text(input: Box<dyn BufRead + Send>) -> bool {
+    let (began, has_begun) = std::sync::mpsc::channel();
+    let (found, has_found) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let _nobody_waits = began.send(());
+        let mut bytes = std::io::Read::bytes(input).map_while(Result::ok);
+        let _nobody_waits = found.send(bytes.any(|byte| !byte.is_ascii_whitespace()));
+    });
+    // On a busy machine, the start of the thread alone may take longer than the wait.
+    has_begun.recv().is_ok() && has_found.recv_timeout(END_OF_INPUT_WAIT) == Ok(true)
 }
 
 fn invalid(text: String) -> Exit {

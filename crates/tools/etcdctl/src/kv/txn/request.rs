@@ -14,7 +14,8 @@ static COMMANDS: [Command; 3] = [get::COMMAND, put::COMMAND, del::COMMAND];
 /// Parses a request. An error in its arguments has the exit code of its command.
 pub fn parse(line: &str) -> Result<RequestOp, Exit> {
     let invalid = || Exit::new(INVALID_INPUT, format!("invalid txn request: {line}"));
-    let mut words = words(line);
+    let mut words =
+        words(line).map_err(|why| Exit::new(INVALID_INPUT, format!("invalid txn request: {line} ({why})")))?;
     if words.len() < 2 {
         return Err(Exit::new(INVALID_INPUT, format!("invalid txn compare request: {line}")));
     }
@@ -27,14 +28,15 @@ pub fn parse(line: &str) -> Result<RequestOp, Exit> {
         }
         invalid()
     })?;
+    command.refuse_surplus(parsed.args.len()).map_err(Exit::bad_args)?;
     let request = request(command.name, &parsed.values, &parsed.args)?;
     Ok(RequestOp { request: Some(request.ok_or_else(invalid)?) })
 }
 
 fn request(name: &str, flags: &Values, args: &[Vec<u8>]) -> Result<Option<Request>, Exit> {
     Ok(match name {
-        // Transactions do not support streams.
-        "get" if flags.get(get::STREAM) => None,
+        // A transaction has one response, which is printed whole.
+        "get" if flags.get(get::STREAM) || flags.get(get::PRINT_VALUE_ONLY) => None,
         "get" => Some(Request::RequestRange(get::request(flags, args)?)),
         "put" => Some(Request::RequestPut(put::request(flags, args, false)?)),
         _ => Some(Request::RequestDeleteRange(del::request(flags, args)?)),

@@ -50,9 +50,7 @@ pub fn parse(values: &Values, args: &[Vec<u8>], before_dash: Option<usize>, env:
         [] => (&env.key, Some(&env.range_end).filter(|end| !end.is_empty())),
         [key] => (key, None),
         [key, range_end] => (key, Some(range_end)),
-        [_, _, ..] if before_dash.is_some() => return Err(Exit::bad_args("bad number of arguments")),
-        // As in etcd, a command without `--` before it is ignored.
-        [key, ..] => (key, None),
+        _ => return Err(Exit::bad_args("bad number of arguments (put -- before a command)")),
     };
     let prefix = values.get(PREFIX);
     let (key, range_end) = match range_end {
@@ -82,7 +80,7 @@ mod tests {
     use cli::parse_flags;
 
     fn planned(line: &str, key: &str, range_end: &str) -> Result<WatchSpec, String> {
-        let parsed = parse_flags(FLAGS.iter(), words(line)).ok().unwrap();
+        let parsed = parse_flags(FLAGS.iter(), words(line).unwrap()).ok().unwrap();
         let env = FromEnv { key: key.into(), range_end: range_end.into() };
         parse(&parsed.values, &parsed.args, parsed.before_dash, &env).map_err(|exit| exit.message.unwrap_or_default())
     }
@@ -101,7 +99,6 @@ mod tests {
         assert_eq!(range("k --prefix", "", ""), of("k", "l", 0));
         assert_eq!(range("'' --prefix", "", ""), of("\0", "\0", 0));
         assert_eq!(range("k --rev=1 -- ./x a", "", ""), of("k", "", 2));
-        assert_eq!(range("k echo x", "", ""), of("k", "", 0));
         assert_eq!(range("", "k", "z"), of("k", "z", 0));
         assert_eq!(range("-- ./x", "k", ""), of("k", "", 1));
     }
@@ -110,6 +107,7 @@ mod tests {
     fn refusals() {
         let refused = |line, key, end| planned(line, key, end).unwrap_err();
         assert_eq!(refused("", "", ""), "bad number of arguments");
+        assert_eq!(refused("k echo x", "", ""), "bad number of arguments (put -- before a command)");
         assert_eq!(refused("k", "k", ""), "bad number of arguments (found conflicting environment key)");
         assert_eq!(refused("k --", "", ""), "bad number of arguments (found separator --, but no commands)");
         assert_eq!(refused("k", "", "z"), "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=\"z\"");

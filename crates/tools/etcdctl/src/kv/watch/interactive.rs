@@ -77,10 +77,14 @@ enum Line {
 }
 
 fn read(line: &str, env: &FromEnv) -> Result<Line, Exit> {
-    let mut words = words(line);
     let invalid = |why: &str| Ok(Line::Invalid(format!("Invalid command {line} ({why})")));
+    let mut words = match words(line) {
+        Ok(words) => words,
+        Err(why) => return invalid(why),
+    };
     match words.first().map(Vec::as_slice) {
         None => Ok(Line::Invalid(format!("Invalid command: {line} (watch and progress supported)"))),
+        Some(b"progress") if words.len() > 1 => invalid("progress accepts no arguments"),
         Some(b"progress") => Ok(Line::Progress),
         Some(b"watch") if words.len() < 2 && env.key.is_empty() => invalid("command type or key is not provided"),
         Some(b"watch") => {
@@ -105,6 +109,9 @@ mod tests {
         assert_eq!(read("progress", &none).unwrap(), Line::Progress);
         let invalid = |text: &str| Line::Invalid(text.to_owned());
         assert_eq!(read("", &none).unwrap(), invalid("Invalid command:  (watch and progress supported)"));
+        let surplus = invalid("Invalid command progress k (progress accepts no arguments)");
+        assert_eq!(read("progress k", &none).unwrap(), surplus);
+        assert_eq!(read("watch 'k", &none).unwrap(), invalid("Invalid command watch 'k (a quote is not closed)"));
         assert_eq!(read("get k", &none).unwrap(), invalid("Invalid command get k (only support watch)"));
         assert_eq!(
             read("watch", &none).unwrap(),

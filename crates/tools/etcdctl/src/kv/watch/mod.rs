@@ -37,6 +37,12 @@ pub const COMMAND: Command = Command {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.flags.get(INTERACTIVE) {
+        let mut flags_of_watch = FLAGS.iter().filter(|flag| flag.name != INTERACTIVE.flag.name);
+        if !invocation.args.is_empty() || flags_of_watch.any(|flag| invocation.flags.given_text(flag).is_some()) {
+            return Err(Exit::bad_args(
+                "with --interactive, the keys and flags of a watch belong in its line of input",
+            ));
+        }
         return context::run_with_login(invocation, async |ctx| interactive::run(ctx).await);
     }
     let plan = args::parse(&invocation.flags, &invocation.args, invocation.before_dash, &args::FromEnv::read())?;
