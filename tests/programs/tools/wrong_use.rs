@@ -5,15 +5,17 @@
 //! The tables are in `wrong_use/`. If `QUORATE_ETCD_3_4` and `QUORATE_ETCD_3_5` are paths of etcd servers, the tools in
 //! the same directories must exit with the same codes.
 
-use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
+use std::ffi::OsStr;
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use testkit::TempDir;
 
 use crate::programs;
+use testkit::http::Exchange;
 use testkit::ports::free_ports;
 use testkit::server::TempServer;
 
@@ -60,14 +62,14 @@ impl Tool {
         Tool { program, api, before: before.iter().map(|word| (*word).to_owned()).collect() }
     }
 
-    fn command(&self, words: &[impl AsRef<std::ffi::OsStr>]) -> Command {
+    fn command(&self, words: &[impl AsRef<OsStr>]) -> Command {
         let mut command = testkit::process::command(&self.program);
         command.env_clear().env("ETCDCTL_API", self.api).args(&self.before).args(words);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
-    fn run(&self, words: &[impl AsRef<std::ffi::OsStr>]) -> Output {
+    fn run(&self, words: &[impl AsRef<OsStr>]) -> Output {
         self.command(words).output().expect("it runs")
     }
 }
@@ -84,9 +86,7 @@ fn text(bytes: &[u8]) -> String {
 fn verdict(line: &Line, output: &Output) -> Option<String> {
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     let says_why = err.lines().any(|found| found.starts_with(&line.text));
-    // Only help may be printed to stdout after invalid arguments, as in etcd.
-    let is_clean = out.is_empty() || line.code == Some(0) && out.contains("\nUsage:\n");
-    let is_fine = output.status.code() == line.code && says_why && is_clean;
+    let is_fine = output.status.code() == line.code && says_why && out.is_empty();
     (!is_fine).then(|| format!("{:?}: {} {out:?} {err:?}", line.words, output.status))
 }
 
@@ -141,36 +141,121 @@ fn commands_in(help: &str) -> Vec<String> {
     names.filter(|name| !matches!(name.as_str(), "help" | "options")).collect()
 }
 
+/// All commands below a path that are not groups.
+fn commands_below(tool: &Tool, path: &[String]) -> Vec<Vec<String>> {
+    let names = commands_in(&text(&tool.run(&[path, &["--help".to_owned()]].concat()).stdout));
+    if names.is_empty() {
+        return vec![path.to_vec()];
+    }
+    names.into_iter().flat_map(|name| commands_below(tool, &[path, &[name]].concat())).collect()
+}
+
 #[test]
-fn every_command_has_a_line_or_refuses_surplus_arguments() {
-    let nobody = format!("--endpoints=127.0.0.1:{}", free_ports(1));
-    let nowhere = Path::new("/nowhere");
-    for (name, api, lines) in [
-        ("etcdctl", "3", include_str!("wrong_use/etcdctl")),
-        ("etcdctl", "2", include_str!("wrong_use/v2")),
-        ("etcdutl", "", include_str!("wrong_use/etcdutl")),
-    ] {
-        let tool = Tool::new(programs().join(name), api, &[]);
-        let help = |words: &[&str]| commands_in(&text(&tool.run(&[words, &["--help"]].concat()).stdout));
-        let lines = table(lines, nowhere);
-        let known: BTreeSet<String> =
-            lines.iter().flat_map(|line| (1..=2.min(line.words.len())).map(|n| line.words[..n].join(" "))).collect();
-        let all = help(&[]);
-        assert!(all.len() > 5, "{name} lists its commands");
-        for command in all {
-            let subs = help(&[&command]);
-            let paths = if subs.is_empty() {
-                vec![command.clone()]
-            } else {
-                subs.iter().map(|sub| format!("{command} {sub}")).collect()
+fn every_command_refuses_surplus_arguments() {
+    const TAKE_ANY_NUMBER: [&str; 6] = ["lock", "exec-watch", "audit verify", "recover", "init", "cluster rebuild"];
+    let (scratch, nobody) = (TempDir::new("surplus"), format!("--endpoints=http://127.0.0.1:{}", free_ports(1)));
+    let mut wrong = Vec::new();
+    for (name, api, before) in [("etcdctl", "3", &[&*nobody][..]), ("etcdctl", "2", &[&*nobody]), ("etcdutl", "", &[])]
+    {
+        let tool = Tool::new(programs().join(name), api, before);
+        let all = commands_below(&tool, &[]);
+        assert!(all.len() > 20, "{name} lists its commands");
+        for path in all.iter().map(|path| path.join(" ")).filter(|path| !TAKE_ANY_NUMBER.contains(&path.as_str())) {
+            let flags = match (api, path.as_str()) {
+                ("", "defrag" | "verify") => "--data-dir=d",
+                ("", "migrate") => "--data-dir=d --target-version=3.6",
+                (_, "backup") => "--data-dir=d --backup-dir=b",
+                ("2", "user grant" | "user revoke") => "--roles=r",
+                ("2", "role grant" | "role revoke") => "--path=/p --read",
+                _ => "",
             };
-            for path in paths.iter().filter(|path| !known.contains(*path)) {
-                assert_eq!(api, "3", "no line for {name} {path} in tests/programs/tools/wrong_use");
-                let line = &table(&format!("128 {nobody} {path} a b c d e f => Error: "), nowhere)[0];
-                assert_eq!(verdict(line, &tool.run(&line.words)), None, "{path} must refuse surplus arguments");
+            let line = format!("{path} {flags} a b c d e f");
+            let mut command = tool.command(&line.split_whitespace().collect::<Vec<_>>());
+            let output = command.current_dir(scratch.path()).output().expect("it runs");
+            let err = text(&output.stderr);
+            let is_about_arguments = match api {
+                "2" => ["accept", "rovide"].iter().any(|word| err.contains(word)),
+                _ => output.status.code() == Some(128) || err.starts_with("Error: accepts"),
+            };
+            if output.status.success() || !is_about_arguments {
+                wrong.push(format!("{name} {line}: {} {err}", output.status));
             }
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_transaction_runs_whole_or_not_at_all() {
+    let server = server();
+    let tool = Tool::new(programs().join("etcdctl"), "3", &["--endpoints", &server.address]);
+    let started = |input: &str| {
+        let (reader, mut writer) = std::io::pipe().expect("a pipe");
+        writer.write_all(input.as_bytes()).expect("written");
+        (tool.command(&["txn"]).stdin(reader).spawn().expect("it starts"), writer)
+    };
+    assert!(tool.run(&["put", "k", "old"]).status.success());
+    for (input, code, reason) in [
+        ("\nput k hello world\n\n\n", 128, "put accepts at most 2 arguments"),
+        ("\nget a b c\nput k new\n\n\n", 128, "get accepts at most 2 arguments"),
+        ("\nput k \"hello\n\n\n", 3, "a quote is not closed"),
+        ("\ndel \"a\"z\n\n\n", 3, "a space must follow a closing quote"),
+        ("\ndel k --help\n\n\n", 3, "invalid txn request"),
+        ("value(\"k\") = \"old\" && mod(\"k\") = \"9\"\n\nput k new\n\n\n", 3, "text follows the value"),
+        ("\nput k new\n\nput k else\n\nput other 1\n", 3, "text follows the third empty line"),
+    ] {
+        let child = started(input).0;
+        let output = child.wait_with_output().expect("it ends");
+        assert!(output.status.code() == Some(code) && text(&output.stderr).contains(reason), "{input}: {output:?}");
+        assert_eq!(text(&tool.run(&["get", "--prefix", ""]).stdout), "k\nold\n", "{input}");
+    }
+    let (child, _open_pipe) = started("\nput k 'hello world'\n\n\n \n");
+    assert!(child.wait_with_output().expect("it ends").status.success());
+    assert_eq!(text(&tool.run(&["get", "k"]).stdout), "k\nhello world\n");
+}
+
+#[test]
+fn bytes_that_are_not_utf_8_are_refused_where_they_would_be_replaced() {
+    let server = server();
+    let run = |api, line: &[u8]| {
+        let tool = Tool::new(programs().join("etcdctl"), api, &["--endpoints", &format!("http://{}", server.address)]);
+        let output = tool.run(&line.split(|byte| *byte == b' ').map(OsStr::from_bytes).collect::<Vec<_>>());
+        (output.status.code(), text(&[output.stdout, output.stderr].concat()))
+    };
+    assert_eq!(run("2", "set k\u{fffd} kept".as_bytes()).0, Some(0));
+    for (api, line, code, reason) in [
+        ("2", &b"set k\xff v"[..], 1, "a key must be UTF-8"),
+        ("2", b"get k\xfe", 1, "a key must be UTF-8"),
+        ("2", b"rm k\xfe", 1, "a key must be UTF-8"),
+        ("2", b"set other \xff", 4, "\"value\" is not UTF-8"),
+        ("2", b"set other v --swap-with-value \xff", 1, "must be UTF-8"),
+        ("2", b"role add \xff", 128, "must be UTF-8"),
+        ("3", b"import p/ nofile --from-prefix=\xff", 1, "must be UTF-8"),
+        ("3", b"import p/ nofile --from-prefix \xff", 1, "must be UTF-8"),
+    ] {
+        let found = run(api, line);
+        assert!(found.0 == Some(code) && found.1.contains(reason), "{}: {found:?}", text(line));
+    }
+    for (method, path) in [("PUT", "k%ff?value=v"), ("GET", "k%fe"), ("DELETE", "k%fe"), ("POST", "%ff?value=v")] {
+        let mut exchange =
+            Exchange::begin(&server.address, method, &format!("/v2/keys/{path}"), &[], Some(b"")).expect("sent");
+        assert_eq!(exchange.head().expect("a status"), 400, "{method} {path}");
+        assert!(text(&exchange.rest().expect("a body")).contains("the path is not UTF-8"), "{method} {path}");
+    }
+    assert_eq!(run("2", b"ls").1, "/k\u{fffd}\n");
+    assert_eq!(run("2", "get k\u{fffd}".as_bytes()).1, "kept\n");
+}
+
+#[test]
+fn a_lease_is_not_called_expired_because_no_server_answers() {
+    let mut server = server();
+    let tool = Tool::new(programs().join("etcdctl"), "3", &["--endpoints", &server.address]);
+    let unknown = tool.run(&["lease", "keep-alive", "1", "--dial-timeout=60s"]);
+    assert_eq!(text(&unknown.stdout), "lease 0000000000000001 expired or revoked.\n");
+    server.stop();
+    let unanswered = tool.run(&["lease", "keep-alive", "1", "--dial-timeout=1ms"]);
+    let line = &table("2 => Error: no server has answered in time", Path::new(""))[0];
+    assert_eq!(verdict(line, &unanswered), None);
 }
 
 #[test]

@@ -30,6 +30,7 @@ pub struct KeepAlive {
     send_at: Instant,
     /// The lease counts as expired if no renewal succeeds until then.
     lost_at: Instant,
+    has_timed_out: bool,
 }
 
 impl Client {
@@ -40,7 +41,14 @@ impl Client {
             Duration::ZERO => FIRST_RESPONSE_TIMEOUT,
             time => time + Duration::from_secs(1),
         };
-        KeepAlive { client: self.clone(), lease, open: None, send_at: now, lost_at: now + timeout }
+        KeepAlive {
+            client: self.clone(),
+            lease,
+            open: None,
+            send_at: now,
+            lost_at: now + timeout,
+            has_timed_out: false,
+        }
     }
 }
 
@@ -51,7 +59,10 @@ impl KeepAlive {
         tokio::time::sleep_until(self.send_at).await;
         let response = loop {
             match tokio::time::timeout_at(self.lost_at, self.renew()).await {
-                Err(_elapsed) => return Ok(None),
+                Err(_elapsed) => {
+                    self.has_timed_out = true;
+                    return Ok(None);
+                }
                 Ok(Ok(response)) => break response,
                 Ok(Err(error)) if is_permanent(&self.client, &error) => return Err(error),
                 Ok(Err(_)) => {
@@ -60,6 +71,7 @@ impl KeepAlive {
                 }
             }
         };
+        self.has_timed_out = false;
         if response.ttl <= 0 {
             return Ok(None);
         }
@@ -68,6 +80,11 @@ impl KeepAlive {
         self.send_at = now + ttl / 3;
         self.lost_at = now + ttl;
         Ok(Some(response))
+    }
+
+    /// Whether [`KeepAlive::next`] has returned `None` because no server responded. The lease may then still exist.
+    pub fn has_timed_out(&self) -> bool {
+        self.has_timed_out
     }
 
     async fn renew(&mut self) -> Result<LeaseKeepAliveResponse, Error> {

@@ -1,7 +1,7 @@
 //! `lease`
 
 use cli::exit::{BAD_CONNECTION, Exit};
-use cli::{Command, Invocation, parse_int, print};
+use cli::{Command, Invocation, PositionalArgs, parse_int, print};
 use client::{keep_alive_once, methods};
 use ctl_common::key_range::parse_lease_id;
 use ctl_common::print::{Format, Output};
@@ -48,7 +48,13 @@ pub const COMMAND: Command = Command {
             run: Some(time_to_live),
             ..Command::DEFAULT
         },
-        Command { name: "list", short: "Lists all leases", run: Some(list), ..Command::DEFAULT },
+        Command {
+            name: "list",
+            short: "Lists all leases",
+            args: PositionalArgs::AtMost(0),
+            run: Some(list),
+            ..Command::DEFAULT
+        },
         Command {
             name: "keep-alive",
             args_usage: "[options] <leaseID>",
@@ -89,7 +95,7 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// `timetolive`, `list` and `keep-alive` have no deadline, and errors have another exit code.
+/// As in etcd, the errors of `timetolive`, `list` and `keep-alive` have the exit code of a failed connection.
 fn connection_error(error: client::Error) -> Exit {
     Exit::new(BAD_CONNECTION, error)
 }
@@ -101,7 +107,8 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     let (id, keys) = (parse_lease_id(&invocation.text(0))?, invocation.flags.get(KEYS));
     context::run_with_login(invocation, async |ctx| {
         let request = LeaseTimeToLiveRequest { id, keys };
-        let response = ctx.client.call(&methods::LEASE_TIME_TO_LIVE, request).await.map_err(connection_error)?;
+        let response =
+            ctx.timed_client().call(&methods::LEASE_TIME_TO_LIVE, request).await.map_err(connection_error)?;
         ctx.printer.print(&Output::TimeToLive { response: &response, keys })
     })
 }
@@ -109,7 +116,7 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     context::run_with_login(invocation, async |ctx| {
         let response =
-            ctx.client.call(&methods::LEASE_LEASES, LeaseLeasesRequest {}).await.map_err(connection_error)?;
+            ctx.timed_client().call(&methods::LEASE_LEASES, LeaseLeasesRequest {}).await.map_err(connection_error)?;
         ctx.printer.print(&Output::Leases(&response))
     })
 }
@@ -121,12 +128,18 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     let id = parse_lease_id(&invocation.text(0))?;
     context::run_with_login(invocation, async |ctx| {
         if invocation.flags.get(ONCE) {
-            let response = keep_alive_once(&ctx.client, id).await.map_err(connection_error)?;
+            let renewed = tokio::time::timeout_at(ctx.deadline(), keep_alive_once(&ctx.client, id)).await;
+            let renewed = renewed.unwrap_or(Err(client::Error::DeadlineExceeded { cause: None }));
+            let response = renewed.map_err(connection_error)?;
             return ctx.printer.print(&Output::KeepAlive(&response));
         }
         let mut renewals = ctx.client.keep_alive(id);
         while let Some(response) = renewals.next().await.map_err(connection_error)? {
             ctx.printer.print(&Output::KeepAlive(&response))?;
+        }
+        if renewals.has_timed_out() {
+            let text = format!("no server has answered in time, so lease {id:016x} is not renewed; it may still exist");
+            return Err(Exit::new(BAD_CONNECTION, text));
         }
         if ctx.printer.format == Format::Simple {
             print(&format!("lease {id:016x} expired or revoked.\n"))?;
