@@ -25,6 +25,7 @@ mod serve;
 mod snapshot_backlog;
 mod snapshot_timeout;
 mod snapshots;
+mod sorting;
 mod stopping;
 mod tools;
 mod traces;

@@ -68,7 +68,7 @@ pub const LIST: &[Difference] = &[
     },
     Difference {
         name: "unstable-sort",
-        reason: "sorting by a field with equal values defines no order",
+        reason: "sorting by a field with equal values defines no order; with a limit and no order, etcd sorts only some keys",
         explains: |op, reference, ours| {
             any_range(op, &|r| r.sort_target != 0)
                 && pairs_in_order(op, reference).is_some_and(|r| Some(r) == pairs_in_order(op, ours))

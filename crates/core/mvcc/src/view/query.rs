@@ -10,9 +10,8 @@ use crate::view::sort_by_value::SORTED_RECORD_OVERHEAD_BYTES;
 /// The order of the result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SortOrder {
-    /// By key. With another target than the key, like `Ascend`, but only over the first limit + 1 keys.
+    /// Also if the request names no order. etcd then sorts only the first limit + 1 keys by name.
     #[default]
-    None,
     Ascend,
     Descend,
 }
@@ -74,8 +73,7 @@ impl From<&pb::RangeRequest> for RangeQuery {
             limit: request.limit,
             revision: request.revision,
             sort_order: match request.sort_order() {
-                PbOrder::None => SortOrder::None,
-                PbOrder::Ascend => SortOrder::Ascend,
+                PbOrder::None | PbOrder::Ascend => SortOrder::Ascend,
                 PbOrder::Descend => SortOrder::Descend,
             },
             sort_target: match request.sort_target() {

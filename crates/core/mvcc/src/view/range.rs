@@ -151,17 +151,12 @@ impl<I: Borrow<Image>> Range<I> {
         let filter = query.filter();
         let image = self.image.borrow();
         let mut matched = 0;
-        // without a requested order, only the keys that the same range by key would return are sorted
-        let is_fetch_limited = query.sort_order == SortOrder::None && filter.is_off();
-        let fetched_max = if is_fetch_limited { limit(query).saturating_add(1) } else { usize::MAX };
         let mut sorter = sort::Sorter::new(image, query);
         for (entry, meta) in image.index.alive(query.key_range(), self.at) {
             self.count += 1;
             if filter.passes(&meta) {
                 matched += 1;
-                if matched <= fetched_max {
-                    sorter.push(entry, &meta)?;
-                }
+                sorter.push(entry, &meta)?;
             }
         }
         let (entries, records) = sorter.finish()?;

@@ -387,7 +387,7 @@ fn random_query(rng: &mut SmallRng, model: &Model) -> RangeQuery {
         range_end: if rng.random_bool(0.7) { random_end(rng).into() } else { vec![0].into() },
         limit: *[0, 0, -1, 1, 2, 10, 70, 1000].choose(rng).unwrap(),
         revision: revision(rng),
-        sort_order: *[SortOrder::None, SortOrder::Ascend, SortOrder::Descend].choose(rng).unwrap(),
+        sort_order: *[SortOrder::Ascend, SortOrder::Descend].choose(rng).unwrap(),
         sort_target: *[
             SortTarget::Key,
             SortTarget::Key,

@@ -97,11 +97,6 @@ impl Model {
         let limit = if query.limit > 0 { query.limit as usize } else { usize::MAX };
         let bounds =
             [query.max_mod_revision, query.min_mod_revision, query.max_create_revision, query.min_create_revision];
-        let filtered = bounds.iter().any(|bound| *bound != 0);
-        let key_ascending = query.sort_target == SortTarget::Key && query.sort_order == SortOrder::Ascend;
-        if !filtered && (query.sort_order == SortOrder::None || key_ascending) {
-            kvs.truncate(limit.saturating_add(1));
-        }
         kvs.retain(|kv| {
             (bounds[0] == 0 || kv.mod_revision <= bounds[0])
                 && (bounds[1] == 0 || kv.mod_revision >= bounds[1])

@@ -198,9 +198,8 @@ fn range(image: &Image, case: &Case) -> mvcc::Result<String> {
         limit: number("limit"),
         revision: number("at"),
         sort_order: match case.value("order") {
-            Some("asc") => SortOrder::Ascend,
             Some("desc") => SortOrder::Descend,
-            _ => SortOrder::None,
+            _ => SortOrder::Ascend,
         },
         sort_target: match case.value("target") {
             Some("version") => SortTarget::Version,

@@ -109,11 +109,11 @@ pub fn request(flags: &Values, args: &[Vec<u8>]) -> Result<RangeRequest, Exit> {
 fn sorting(flags: &Values) -> Result<(i32, i32), Exit> {
     let (order, target) = (flags.get(ORDER), flags.get(SORT_BY));
     let sort_order = match order.to_uppercase().as_str() {
-        "ASCEND" => SortOrder::Ascend,
+        // A stream refuses an order, unless it is by key.
+        "" if flags.get(STREAM) => SortOrder::None,
+        // Without an order, etcd's members would sort only the first keys by name.
+        "" | "ASCEND" => SortOrder::Ascend,
         "DESCEND" => SortOrder::Descend,
-        // Like etcd's tool. Members then sort in ascending order, but with a limit they only sort the first keys by
-        // name.
-        "" => SortOrder::None,
         _ => return Err(Exit::bad_feature(format!("bad sort order {order}"))),
     };
     let sort_target = match target.to_uppercase().as_str() {

@@ -67,8 +67,8 @@ mod tests {
         let Some(Request::RequestRange(get)) = parse("get k --sort-by=VALUE --limit=1").unwrap().request else {
             panic!("not a get")
         };
-        let by_value = (SortOrder::None, SortTarget::Value);
-        assert_eq!((get.sort_order(), get.sort_target()), by_value, "no order by default");
+        let by_value = (SortOrder::Ascend, SortTarget::Value);
+        assert_eq!((get.sort_order(), get.sort_target()), by_value, "the default order");
         let Some(Request::RequestDeleteRange(del)) = parse("d a b").unwrap().request else { panic!("not a del") };
         assert_eq!((&del.key[..], &del.range_end[..]), (&b"a"[..], &b"b"[..]));
     }
