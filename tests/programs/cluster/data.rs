@@ -196,3 +196,60 @@ async fn a_member_with_corrupt_data_is_detected_at_a_compaction() {
     assert_eq!(cleared.iter().map(|alarm| alarm.member_id).collect::<Vec<_>>(), [id]);
     expect_corrupt_alarm(&cluster, witness, id).await;
 }
+
+async fn hash_at(cluster: &Cluster, index: usize, revision: i64) -> Option<(u32, i64)> {
+    let answer = cluster.server(index).maintenance().await.hash_kv(HashKvRequest { revision }).await.ok()?.into_inner();
+    Some((answer.hash, answer.compact_revision))
+}
+
+async fn compact(cluster: &Cluster, index: usize, revision: i64) {
+    let request = CompactionRequest { revision, physical: true };
+    cluster.server(index).kv().await.compact(request).await.expect("compacted");
+}
+
+#[tokio::test]
+async fn a_compaction_keeps_the_hash_of_its_revision_also_at_a_member_that_was_down() {
+    for version in ["3.5", "3.7"] {
+        let mut cluster = Cluster::form("kept-hash", &["--compat-version", version]).await;
+        let leader = cluster.leader().await;
+        let down = (leader + 1) % 3;
+        cluster.take(down).stop();
+        let mut hashes = Vec::new();
+        for revision in [3, 6] {
+            for key in ["a", "a", "b"] {
+                cluster.put(leader, key, "v").await.expect("put");
+            }
+            hashes.push((revision, hash_at(&cluster, leader, revision).await.expect("a hash")));
+            compact(&cluster, leader, revision).await;
+        }
+        cluster.restart(down).await;
+        for index in 0..3 {
+            until("both compactions", async || {
+                (cluster.log(index).matches("finished scheduled").count() == 2).then_some(())
+            })
+            .await;
+            for (revision, hash) in &hashes {
+                assert_eq!(hash_at(&cluster, index, *revision).await, Some(*hash), "{version}: {index} at {revision}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_member_that_has_missed_the_compaction_of_an_emptied_store_passes_its_initial_check() {
+    let mut cluster = Cluster::form("emptied", &[]).await;
+    let leader = cluster.leader().await;
+    let down = (leader + 1) % 3;
+    cluster.put(leader, "a", "v").await.expect("put");
+    compact(&cluster, leader, 2).await;
+    let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
+    cluster.server(down).kv().await.delete_range(delete).await.expect("deleted");
+    let before = hash_at(&cluster, down, 3).await.expect("a hash");
+    cluster.take(down).stop();
+    compact(&cluster, leader, 3).await;
+    let after = hash_at(&cluster, leader, 3).await.expect("a hash");
+    assert!(before.0 != after.0 && before.1 == after.1, "as in etcd: {before:?}, {after:?}");
+    cluster.start_with(down, "new", &cluster.names(3), &["--feature-gates=InitialCorruptCheck=true"]);
+    cluster.serves(down).await;
+    assert!(cluster.log(down).contains("initial corruption checking passed; no corruption"));
+}

@@ -76,8 +76,7 @@ async fn writes(cluster: &Cluster, index: usize, expected: &[Line]) {
 
 #[tokio::test]
 async fn connections_compactions_and_snapshots_are_logged_as_in_etcd() {
-    // Without a corruption check, a compaction leaves no hash once the members know each other.
-    let flags = ["--snapshot-count=20", "--snapshot-catchup-entries=5", "--feature-gates=CompactHashCheck=true"];
+    let flags = ["--snapshot-count=20", "--snapshot-catchup-entries=5"];
     let mut cluster = Cluster::form("lines", &flags).await;
     let leader = cluster.leader().await;
     let behind = (leader + 1) % 3;

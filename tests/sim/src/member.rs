@@ -258,6 +258,8 @@ impl Host {
             backend_cache_bytes: options.cache_bytes,
             quota_backend_bytes: self.quota_bytes,
             compaction_batch_limit: 50,
+            // The stores are small, but should also be compacted like large ones.
+            hashed_bytes_max: Some(0),
             seed: options.seed.wrapping_mul(31).wrapping_add(self.id).wrapping_add(u64::from(self.incarnation)),
             ..BootOptions::new(disk, "/data", node, self.peer_urls.clone())
         }

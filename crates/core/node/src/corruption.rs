@@ -1,7 +1,7 @@
 //! Corruption checks: compares hashes of the members' data.
 //!
 //! The caller requests the hashes. Two hashes are only compared if they cover the same data: the same revision and the
-//! same previous compaction.
+//! same previous compaction. A hash that is [ambiguous](HashKv::is_ambiguous) is compared with none.
 
 use std::collections::BTreeMap;
 
@@ -95,6 +95,7 @@ pub fn compaction(leader: u64, own: &HashKv, peers: &[PeerHash]) -> HashComparis
     for peer in peers {
         if let HashResponse::Hash { hash, compact_revision, .. } = peer.answer
             && compact_revision == own.compact_revision
+            && !own.is_ambiguous
         {
             compared += 1;
             groups.entry(hash).or_default().push(peer.member);
@@ -125,7 +126,7 @@ impl CompactionChecks {
     /// compares them in order until [`CompactionChecks::record`] reports the end.
     pub fn due(&self, remembered: &[HashKv]) -> Vec<HashKv> {
         let mut due: Vec<HashKv> =
-            remembered.iter().copied().filter(|hash| hash.hash_revision > self.checked).collect();
+            remembered.iter().copied().filter(|hash| hash.hash_revision > self.checked && !hash.is_ambiguous).collect();
         due.sort_by_key(|hash| std::cmp::Reverse(hash.hash_revision));
         due
     }
@@ -152,7 +153,7 @@ mod tests {
     use super::*;
 
     fn own(hash: u32) -> HashKv {
-        HashKv { hash, hash_revision: 10, compact_revision: 5, current_revision: 10 }
+        HashKv { hash, hash_revision: 10, compact_revision: 5, current_revision: 10, is_ambiguous: false }
     }
 
     fn peer(member: u64, hash: u32, compact_revision: i64) -> PeerHash {

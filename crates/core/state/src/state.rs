@@ -299,12 +299,16 @@ impl State {
 
     /// See [`Store::sweep`].
     pub fn sweep(&mut self, budget: usize) -> Result<SweepProgress> {
-        Ok(self.store.sweep(budget)?)
+        self.sweep_within(budget, usize::MAX)
     }
 
     /// See [`Store::sweep_within`].
     pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
-        Ok(self.store.sweep_within(budget, bytes_max)?)
+        let progress = self.store.sweep_within(budget, bytes_max)?;
+        if matches!(progress, SweepProgress::Finished { .. }) {
+            self.republish();
+        }
+        Ok(progress)
     }
 
     /// See [`Store::next_sweep_stage`].

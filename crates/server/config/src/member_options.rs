@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use autopilot::stored::LeaderFlags;
-use datadir::boot::BootOptions;
+use datadir::boot::{BootOptions, HASHED_BYTES_MAX_DEFAULT};
 use datadir::joining::Joiner;
 use disk::Disk;
 use state::Version;
@@ -42,7 +42,7 @@ pub fn boot_options(config: &Config, disk: Arc<dyn Disk>, seed: u64) -> Result<B
         index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
         compaction_batch_limit: to_usize(config.compaction_batch_limit),
         compaction_sleep: config.compaction_sleep_interval,
-        has_corruption_check: has_corruption_check(config),
+        hashed_bytes_max: (!has_corruption_check(config)).then_some(HASHED_BYTES_MAX_DEFAULT),
         wals_max: to_usize(config.max_wals),
         snapshots_max: to_usize(config.max_snapshots),
         unsafe_no_fsync: config.unsafe_no_fsync,

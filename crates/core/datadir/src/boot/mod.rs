@@ -44,6 +44,8 @@ pub use self::last_known::{LastKnown, members_of_log};
 pub use self::leftovers::{DbFault, Leftover, LogCoverage};
 pub use self::stored_version::stored_version;
 
+/// Up to this size, it costs a compaction little to read the whole store, so it remembers its hash as in etcd.
+pub const HASHED_BYTES_MAX_DEFAULT: u64 = 256 << 20;
 /// The lowest limit for unwritten changes. With a lower one, each commit would block the applier.
 const UNWRITTEN_BYTES_MIN: usize = 4 << 20;
 
@@ -83,8 +85,8 @@ pub struct BootOptions {
     /// divided.
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
-    /// Whether this member compares the members' hashes at intervals if it leads. Its compactions then leave etcd's hash.
-    pub has_corruption_check: bool,
+    /// See [`ApplierOptions::hashed_bytes_max`].
+    pub hashed_bytes_max: Option<u64>,
     /// Log segments and snapshot files to keep; 0 keeps all.
     pub wals_max: usize,
     pub snapshots_max: usize,
@@ -124,7 +126,7 @@ impl BootOptions {
             backend_cache_bytes: 64 << 20,
             index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
             compaction_batch_limit: 1000,
-            has_corruption_check: false,
+            hashed_bytes_max: Some(HASHED_BYTES_MAX_DEFAULT),
             compaction_sleep: Duration::from_millis(10),
             wals_max: 5,
             snapshots_max: 5,
@@ -306,7 +308,7 @@ fn assemble(
         batch_intervals: BatchIntervals::from_flag(options.backend_batch_interval),
         batch_limit: options.backend_batch_limit,
         compaction_batch_limit: options.compaction_batch_limit,
-        has_corruption_check: options.has_corruption_check,
+        hashed_bytes_max: options.hashed_bytes_max,
         compaction_sleep: options.compaction_sleep,
         snapshot_count,
         snapshot_bytes,

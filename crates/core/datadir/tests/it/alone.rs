@@ -254,7 +254,7 @@ fn a_sweep_keeps_to_the_configured_pace() {
 }
 
 #[test]
-fn a_compaction_leaves_a_hash_only_while_somebody_may_compare_it() {
+fn a_large_store_leaves_a_hash_of_a_compaction_only_while_somebody_may_compare_it() {
     let leaves_hash = |member: &mut Member| {
         member.put("k", "v", 0).unwrap();
         let revision = member.revision();
@@ -263,10 +263,13 @@ fn a_compaction_leaves_a_hash_only_while_somebody_may_compare_it() {
         assert!(!member.booted.applier.state().store().is_sweeping());
         member.booted.applier.state().image().hash_of_compaction(revision).is_some()
     };
-    let checking = BootOptions { has_corruption_check: true, ..options(Arc::new(MemDisk::new(1)), config()) };
-    assert!(leaves_hash(&mut Member::start(checking).unwrap()));
+    assert!(leaves_hash(&mut start(&MemDisk::new(1))), "it is small");
+    let with_limit = |hashed_bytes_max| {
+        Member::start(BootOptions { hashed_bytes_max, ..options(Arc::new(MemDisk::new(1)), config()) }).unwrap()
+    };
+    assert!(leaves_hash(&mut with_limit(None)));
 
-    let mut member = start(&MemDisk::new(1));
+    let mut member = with_limit(Some(0));
     assert!(!leaves_hash(&mut member));
     let context = br#"{"id":7,"peerURLs":["http://127.0.0.1:7"],"isLearner":true}"#[..].into();
     let change_type = proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode as i32;

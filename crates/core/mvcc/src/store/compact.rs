@@ -21,7 +21,7 @@ use crate::store::Store;
 use crate::store::damage::sweep::Survey;
 use crate::store::digest::Note;
 use crate::store::dropped::{self, Dropped};
-use crate::view::{CompactionHash, HashKv};
+use crate::view::{CompactionHash, HashKv, Image};
 
 /// Compaction hashes that the store remembers.
 const HASHES_MAX: usize = 10;
@@ -31,8 +31,10 @@ const KEYS_PER_RECORD: usize = 10;
 const COMPACTED_KEYS_PER_RECORD: usize = 4;
 /// A damaged file can hold a put and a tombstone with the same revision, which slices of one record would never pass.
 const SLICE_RECORDS_MIN: usize = 2;
-/// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
+/// Compactions waiting to be swept. Above this number, the oldest ones are merged and leave no hash.
 const PENDING_COMPACTIONS_MAX: usize = 64;
+/// About what a record takes in the file beyond its key and value.
+const RECORD_OVERHEAD_BYTES: u64 = 64;
 
 /// The approximate limit on the file's growth by one commit of a sweep. It is small because people compact when the
 /// disk is nearly full.
@@ -81,8 +83,8 @@ pub(super) struct Sweeper {
     pub(super) survey: Option<Survey>,
     /// Whether a sweep has failed since the last one that has ended. The hash would lack the records that it has deleted.
     has_failed: bool,
-    /// See [`Store::set_hashes_compactions`].
-    skips_hashes: bool,
+    /// See [`Store::set_hashed_bytes_max`].
+    hashed_bytes_max: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -92,6 +94,8 @@ struct Compaction {
     previous: i64,
     /// Whether to remember the hash: false if records that it covers are missing.
     remember: bool,
+    /// The size of the present keys when it was applied. Unlike the size of the file, it is equal on all members.
+    present_bytes: u64,
 }
 
 struct Sweep {
@@ -151,7 +155,7 @@ impl Sweeper {
         if scheduled <= finished {
             return Sweeper { finished: Some(finished), ..Sweeper::default() };
         }
-        let resumed = Compaction { revision: scheduled, previous: finished, remember: false };
+        let resumed = Compaction { revision: scheduled, previous: finished, remember: false, present_bytes: 0 };
         Sweeper { waiting: VecDeque::from([resumed]), ..Sweeper::default() }
     }
 
@@ -169,15 +173,20 @@ impl Sweeper {
         }
     }
 
-    /// Adds a compaction to the queue.
-    pub fn schedule(&mut self, revision: i64, previous: i64) {
-        let is_full = self.waiting.len() >= PENDING_COMPACTIONS_MAX;
-        match self.waiting.back_mut() {
-            Some(last) if is_full => {
-                *last = Compaction { revision, previous: last.previous, remember: false };
-            }
-            _ => self.waiting.push_back(Compaction { revision, previous, remember: true }),
+    /// Adds the compaction that `image` has just got to the queue.
+    pub fn schedule(&mut self, image: &Image, previous: i64) {
+        let present = image.usage(b"");
+        let present_bytes = present.bytes as u64 + present.keys as u64 * RECORD_OVERHEAD_BYTES;
+        self.push(Compaction { revision: image.compact_revision, previous, remember: true, present_bytes });
+    }
+
+    fn push(&mut self, compaction: Compaction) {
+        if self.waiting.len() >= PENDING_COMPACTIONS_MAX
+            && let Some(oldest) = self.waiting.pop_front()
+        {
+            self.waiting[0] = Compaction { previous: oldest.previous, remember: false, ..self.waiting[0] };
         }
+        self.waiting.push_back(compaction);
     }
 }
 
@@ -196,10 +205,11 @@ impl Store {
         self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_failed = true)
     }
 
-    /// Whether sweeps compute etcd's hash of their compaction, for which they read all records up to its revision. They
-    /// do by default. If any slice of a sweep runs without hashing, that sweep produces no hash.
-    pub fn set_hashes_compactions(&mut self, hashes: bool) {
-        self.sweeper.skips_hashes = !hashes;
+    /// A sweep computes etcd's hash of its compaction only if the present keys took at most this many bytes when that was
+    /// applied, because it must read all records for it. `None`, the default, means no limit. If any slice of a sweep runs
+    /// without hashing, that sweep produces no hash.
+    pub fn set_hashed_bytes_max(&mut self, bytes_max: Option<u64>) {
+        self.sweeper.hashed_bytes_max = bytes_max;
     }
 
     /// Whether the sweep should pause until its deletions are sealed, so that its later commits can reuse the pages that this one
@@ -217,8 +227,9 @@ impl Store {
         let Some(mut sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let (revision, mark) = (sweep.compaction.revision, self.image.compact_revision);
         assert!(revision <= mark, "the sweep up to {revision} would delete what readers see from {mark} on");
+        let is_too_large = self.sweeper.hashed_bytes_max.is_some_and(|max| sweep.compaction.present_bytes > max);
+        sweep.hash.take_if(|_| is_too_large);
         self.image.swept_revision = self.image.swept_revision.max(revision);
-        sweep.hash.take_if(|_| self.sweeper.skips_hashes);
         let budget = Budget { records: budget.max(SLICE_RECORDS_MIN), bytes: bytes_max };
         sweep.stage = match &sweep.stage {
             Stage::Gathering(from) => {
@@ -358,10 +369,13 @@ impl Store {
                 hash_revision: compaction.revision,
                 compact_revision: compaction.previous,
                 current_revision: 0,
+                is_ambiguous: hash.is_ambiguous(),
             };
             let hashes = &self.image.compaction_hashes;
             let forgotten = (hashes.len() + 1).saturating_sub(HASHES_MAX);
             self.image.compaction_hashes = hashes.iter().skip(forgotten).copied().chain([hash]).collect::<Arc<[_]>>();
+            // Until readers see the hash, they answer differently from members that have it.
+            self.republish();
         }
     }
 }

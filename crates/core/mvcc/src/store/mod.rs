@@ -190,8 +190,12 @@ impl Store {
     /// Switches to a newer commit of the file with the same content.
     fn rebase(&mut self, file: FileView) {
         self.image.layers.file = file;
-        // Readers switch at once, so that the pages of the old commit become free. They must not see unpublished
-        // entries.
+        // Readers switch at once, so that the pages of the old commit become free.
+        self.republish();
+    }
+
+    /// Publishes a change that belongs to no entry. Readers must not see unpublished entries, so it may have to wait for them.
+    fn republish(&mut self) {
         if !self.unpublished {
             self.reader.publish(View::new(self.image.clone()));
         }

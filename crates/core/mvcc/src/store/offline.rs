@@ -63,7 +63,7 @@ impl<'a> OfflineEdit<'a> {
             let key = Bytes::from_static(MetaKey::ScheduledCompact.bytes());
             let mark = Bytes::copy_from_slice(&revision.to_bytes());
             image.layers.live.set(Bucket::Meta, key, Some(mark));
-            self.store.sweeper.schedule(main, before);
+            self.store.sweeper.schedule(image, before);
         }
         self.store.unpublished = true;
         Ok(main)

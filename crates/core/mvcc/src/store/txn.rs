@@ -235,7 +235,7 @@ impl<'a> Txn<'a> {
         store.image.applied = self.entry;
         store.unpublished = true;
         if self.compacted {
-            store.sweeper.schedule(store.image.compact_revision, self.before.compact_revision);
+            store.sweeper.schedule(&store.image, self.before.compact_revision);
         }
         store.image.revision
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crc32c::{crc32c, crc32c_append};
 
 use crate::backend::{Bucket, MetaKey};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::index::{Index, KeyRange};
 use crate::record;
 use crate::revision::{RecordKey, Revision};
@@ -15,11 +15,11 @@ use crate::view::image::Image;
 /// The release whose hash rules apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashRule {
-    /// As 3.4.23: refuses the compacted revision itself; skips only `consistent_index` in `meta`.
+    /// As 3.4: answers from no remembered hash of a compaction; skips only `consistent_index` in `meta`.
     V3_4,
-    /// As 3.5.1: refuses the compacted revision itself; skips `term` too.
+    /// As 3.5: skips `term` too.
     V3_5,
-    /// As 3.6 and 3.7: remembers the hashes of compactions; skips `storageVersion` too.
+    /// As 3.6 and 3.7: skips `storageVersion` too.
     V3_7,
     /// As the offline `snapshot status`: skips nothing. HashKV as in 3.7.
     File,
@@ -35,14 +35,6 @@ impl HashRule {
             HashRule::File => false,
         }
     }
-
-    /// Whether HashKV refuses the compacted revision itself and remembers no compaction hashes.
-    fn is_before_3_6(self) -> bool {
-        match self {
-            HashRule::V3_4 | HashRule::V3_5 => true,
-            HashRule::V3_7 | HashRule::File => false,
-        }
-    }
 }
 
 /// The result of HashKV.
@@ -56,6 +48,10 @@ pub struct HashKv {
     pub compact_revision: i64,
     /// The current revision of the store.
     pub current_revision: i64,
+    /// Whether members with equal data may have different hashes for these two revisions. That is so if no key exists at the
+    /// hashed revision, after a compaction. Older records then count in a computed hash, but not in that of a compaction. In
+    /// etcd, so do those that it has not deleted yet.
+    pub is_ambiguous: bool,
 }
 
 /// Which revisions exist at, or survive a compaction at, a main revision.
@@ -129,18 +125,20 @@ pub(crate) struct CompactionHash {
     if_any_kept: RevisionHash,
     if_none: RevisionHash,
     any_kept: bool,
+    any_alive: bool,
 }
 
 impl CompactionHash {
     /// `compacted` is the revision of the previous compaction.
     pub fn new(compacted: i64) -> CompactionHash {
         let of = |any_kept| RevisionHash::new(compacted, any_kept);
-        CompactionHash { if_any_kept: of(true), if_none: of(false), any_kept: false }
+        CompactionHash { if_any_kept: of(true), if_none: of(false), any_kept: false, any_alive: false }
     }
 
     /// `kept` says whether this compaction keeps the record.
     pub fn record(&mut self, key: RecordKey, value: &Bytes, kept: bool) -> Result<()> {
         self.any_kept |= kept;
+        self.any_alive |= kept && !key.tombstone;
         if !self.any_kept {
             self.if_none.record(key, value, || Ok(kept))?;
         }
@@ -150,20 +148,22 @@ impl CompactionHash {
     pub fn finish(self) -> u32 {
         if self.any_kept { self.if_any_kept.finish() } else { self.if_none.finish() }
     }
+
+    /// See [`HashKv::is_ambiguous`].
+    pub fn is_ambiguous(self) -> bool {
+        !self.any_alive && self.if_any_kept.compacted > 0
+    }
 }
 
 pub(super) fn hash_kv(image: &Image, revision: i64, rule: HashRule) -> Result<HashKv> {
     let current_revision = image.revision;
     let compacted = image.compact_revision;
     // 0 means the current revision, even if a compaction at 0 left a hash
-    if !rule.is_before_3_6()
+    if rule != HashRule::V3_4
         && revision != 0
-        && let Some(remembered) = image.compaction_hashes.iter().rfind(|hash| hash.hash_revision == revision)
+        && let Some(remembered) = image.hash_of_compaction(revision)
     {
-        return Ok(HashKv { current_revision, ..*remembered });
-    }
-    if rule.is_before_3_6() && revision > 0 && revision <= compacted {
-        return Err(Error::Compacted);
+        return Ok(HashKv { current_revision, ..remembered });
     }
     // unlike in a range, a negative revision does not mean the current one: nothing is hashed
     let at = if revision < 0 { revision } else { image.resolve(revision)? };
@@ -179,7 +179,8 @@ pub(super) fn hash_kv(image: &Image, revision: i64, rule: HashRule) -> Result<Ha
         }
         hash.record(key, &value, || Ok(keep.alive(&name, key.revision)))?;
     }
-    Ok(HashKv { hash: hash.finish(), hash_revision: at, compact_revision: compacted, current_revision })
+    let is_ambiguous = !hash.any_kept && compacted > 0;
+    Ok(HashKv { hash: hash.finish(), hash_revision: at, compact_revision: compacted, current_revision, is_ambiguous })
 }
 
 pub(super) fn hash(image: &Image, rule: HashRule) -> Result<u32> {

@@ -216,15 +216,14 @@ fn concatenated(store: &Store, skipped: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn only_releases_before_3_6_refuse_to_hash_the_compacted_revision() {
+fn all_releases_hash_the_compacted_revision_and_all_but_3_4_remember_that_hash() {
     let mut store = new_store();
     put_each(&mut store, [0; 5], 1);
     compact(&mut store, 4);
-    for (rule, accepts) in
-        [(HashRule::V3_4, false), (HashRule::V3_5, false), (HashRule::V3_7, true), (HashRule::File, true)]
-    {
-        let accepted = [0, 3, 4, 5, 7].map(|revision| store.image().hash_kv(revision, rule).is_ok());
-        assert_eq!(accepted, [true, false, accepts, true, false], "{rule:?}");
+    sweep(&mut store);
+    for (rule, previous) in [(HashRule::V3_4, 4), (HashRule::V3_5, -1), (HashRule::V3_7, -1), (HashRule::File, -1)] {
+        let answer = |revision| store.image().hash_kv(revision, rule).ok().map(|hash| hash.compact_revision);
+        assert_eq!([0, 3, 4, 5, 7].map(answer), [Some(4), None, Some(previous), Some(4), None], "{rule:?}");
     }
 }
 

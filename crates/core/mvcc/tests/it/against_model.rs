@@ -214,7 +214,7 @@ impl Run {
     fn sweep(&mut self) {
         let budget = self.rng.random_range(1..30);
         if self.rng.random_bool(0.1) {
-            self.store.set_hashes_compactions(self.rng.random_bool(0.5));
+            self.store.set_hashed_bytes_max(self.rng.random_bool(0.5).then_some(0));
         }
         let was_sweeping = self.store.is_sweeping();
         let progress = self.store.sweep(budget).unwrap();
@@ -286,13 +286,13 @@ impl Run {
         for _ in 0..3 {
             let asked = self.rng.random_range(-1..self.model.revision + 2);
             let at = if asked == 0 { self.model.revision } else { asked };
-            match view.hash_kv(asked, HashRule::V3_5) {
+            match view.hash_kv(asked, HashRule::V3_4) {
                 Ok(hash) => {
                     assert_eq!(hash.hash, self.model.hash_kv(at), "revision {at}");
                     happened("hash");
                     assert_eq!((hash.hash_revision, hash.compact_revision), (at, self.model.compacted));
                 }
-                Err(Error::Compacted) => assert!(at <= self.model.compacted),
+                Err(Error::Compacted) => assert!(at < self.model.compacted),
                 Err(Error::FutureRevision) => assert!(at > self.model.revision),
                 Err(other) => panic!("{other}"),
             }

@@ -26,7 +26,7 @@ fn compact(store: &mut Store, index: &mut u64, revision: i64) {
 }
 
 #[test]
-fn neighbours_are_swept_as_one_and_leave_no_hash() {
+fn the_oldest_are_swept_as_one_and_the_newest_leave_their_hashes() {
     // swept separately, each compaction leaves its hash
     let (mut one_by_one, mut index) = store();
     for revision in 2..=150 {
@@ -56,8 +56,7 @@ fn neighbours_are_swept_as_one_and_leave_no_hash() {
     }
     assert!(finished.len() < 100 && finished.is_sorted() && finished.last() == Some(&150), "{finished:?}");
     let (image, expected) = (crowd.image(), one_by_one.image());
-    // a hash over more than one compaction could not be compared with other members
-    assert_eq!(image.hash_of_compaction(150), None);
+    assert_eq!(image.compaction_hashes(), expected.compaction_hashes());
     for at in [0, 151, PUTS + 1] {
         assert_eq!(image.hash_kv(at, HashRule::V3_7).unwrap(), expected.hash_kv(at, HashRule::V3_7).unwrap());
     }

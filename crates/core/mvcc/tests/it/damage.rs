@@ -34,7 +34,7 @@ fn open(disk: &MemDisk) -> mvcc::Result<Store> {
     let options = Options { checksums_path, index_path, cache_bytes: 0, ..Options::default() };
     let mut store = Store::open(Arc::new(disk.clone()), Path::new(DB), options)?;
     // A sweep meets damage in other places if it reads only what it drops. The seeds decide.
-    store.set_hashes_compactions(disk.operations().is_multiple_of(2));
+    store.set_hashed_bytes_max((!disk.operations().is_multiple_of(2)).then_some(0));
     Ok(store)
 }
 

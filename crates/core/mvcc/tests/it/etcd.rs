@@ -29,6 +29,10 @@ fn answers(store: &Store, rule: HashRule) -> Vec<String> {
     let mut lines = Vec::new();
     for asked in 0..=23 {
         lines.push(match image.hash_kv(asked, rule) {
+            // The recorded releases are too old to answer for the revision of a compaction.
+            Ok(_) if asked != 0 && asked <= image.compact_revision() && COMPACTIONS.contains(&asked) => {
+                format!("hashkv {asked} compacted")
+            }
             Ok(answer) => format!("hashkv {asked} {} {}", answer.hash, answer.compact_revision),
             Err(Error::Compacted) => format!("hashkv {asked} compacted"),
             Err(Error::FutureRevision) => format!("hashkv {asked} future"),

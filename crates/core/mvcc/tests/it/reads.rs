@@ -144,7 +144,7 @@ impl Filled {
 fn a_compaction_without_a_hash_reads_what_it_drops() {
     let [with_hash, without] = [true, false].map(|hashes| {
         let mut filled = Filled::new();
-        filled.store.set_hashes_compactions(hashes);
+        filled.store.set_hashed_bytes_max((!hashes).then_some(0));
         filled.put(0..KEYS / 20);
         let mut slices = 0;
         let (_, bytes) = filled.reads_of(|filled| slices = filled.compact());
@@ -162,7 +162,7 @@ fn a_compaction_without_a_hash_reads_what_it_drops() {
 #[test]
 fn a_sweep_waits_for_the_device_only_at_branches() {
     let mut filled = Filled::new();
-    filled.store.set_hashes_compactions(false);
+    filled.store.set_hashed_bytes_max(Some(0));
     filled.put(0..KEYS / 10);
     filled.disk.empty_cache();
     let waits = filled.waits_of(|filled| assert!(filled.compact() > 0));
@@ -173,7 +173,7 @@ fn a_sweep_waits_for_the_device_only_at_branches() {
 #[test]
 fn a_resumed_sweep_waits_for_no_commit_without_changes() {
     let mut filled = Filled::new();
-    filled.store.set_hashes_compactions(false);
+    filled.store.set_hashed_bytes_max(Some(0));
     filled.put((0..KEYS).step_by(2));
     let revision = filled.store.image().revision();
     let mut txn = filled.store.begin(filled.next_entry());
@@ -186,7 +186,7 @@ fn a_resumed_sweep_waits_for_no_commit_without_changes() {
     let Filled { disk, store, rng } = filled;
     drop(store);
     let mut filled = Filled { store: open(&disk), disk, rng };
-    filled.store.set_hashes_compactions(false);
+    filled.store.set_hashed_bytes_max(Some(0));
     let mut commits = 0;
     while filled.store.sweep(10).unwrap() != SweepProgress::Idle {
         if filled.store.has_swept_enough() {

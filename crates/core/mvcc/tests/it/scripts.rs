@@ -252,7 +252,7 @@ fn hash(image: &Image, case: &Case) -> mvcc::Result<String> {
         _ => HashRule::V3_7,
     };
     let hash = image.hash_kv(case.parsed("at").unwrap(), rule)?;
-    let HashKv { hash, hash_revision, compact_revision, current_revision } = hash;
+    let HashKv { hash, hash_revision, compact_revision, current_revision, .. } = hash;
     Ok(format!("{hash} at={hash_revision} compacted={compact_revision} current={current_revision}"))
 }
 fn raw(image: &Image, bucket: Bucket) -> mvcc::Result<String> {

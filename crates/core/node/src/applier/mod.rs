@@ -117,8 +117,8 @@ pub struct ApplierOptions {
     pub batch_limit: usize,
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
-    /// Whether this member, as the leader, compares the members' hashes at intervals. Compactions then compute etcd's hash.
-    pub has_corruption_check: bool,
+    /// See [`mvcc::Store::set_hashed_bytes_max`]. There is no limit while another member may compare the hashes.
+    pub hashed_bytes_max: Option<u64>,
     pub snapshot_count: u64,
     /// Bytes of applied entries after which a snapshot file is due, whatever their number.
     pub snapshot_bytes: usize,

@@ -55,11 +55,11 @@ impl Applier {
         }
     }
 
-    /// Whether anybody may compare the hash of a compaction, which can't be computed later.
-    fn needs_hashes(&self) -> bool {
+    /// Whether another member may compare the hash of a compaction, which can't be computed later.
+    fn others_need_hashes(&self) -> bool {
         let does_without =
             |id: u64| id == self.options.state.member_id || self.sweeps.members_without_hashes.contains(&id);
-        self.options.has_corruption_check || !self.state.reader().view().members().iter().all(|it| does_without(it.id))
+        !self.state.reader().view().members().iter().all(|it| does_without(it.id))
     }
 
     pub(super) fn sweep_if_due(&mut self, now: Duration) -> Result<(), ApplierError> {
@@ -76,8 +76,8 @@ impl Applier {
     }
 
     pub(super) fn sweep(&mut self, now: Duration) -> Result<(), ApplierError> {
-        let needs_hashes = self.needs_hashes();
-        self.state.store_mut().set_hashes_compactions(needs_hashes);
+        let hashed_bytes_max = self.options.hashed_bytes_max.filter(|_| !self.others_need_hashes());
+        self.state.store_mut().set_hashed_bytes_max(hashed_bytes_max);
         self.observer.sweeping(self.state.next_sweep_stage());
         let delay = now.saturating_sub(self.sweeps.due.unwrap_or(now));
         let (records, pause) = slice(self.options.compaction_batch_limit, self.options.compaction_sleep, delay);

@@ -216,6 +216,10 @@ impl ::peer::Host for Host {
                 mvcc::Error::FutureRevision => HashKvError::FutureRevision,
                 other => HashKvError::Failed(other.to_string()),
             })?;
+            // The member that asks would take a different hash for corruption.
+            if hash.is_ambiguous {
+                return Err(HashKvError::Compacted);
+            }
             Ok(HashKv {
                 hash: hash.hash,
                 compact_revision: hash.compact_revision,

@@ -11,7 +11,7 @@ const RECORD_BYTES: usize = RECORD_HEAD_BYTES + 1000;
 /// A compaction that drops every other one of 120 records, beginning with the first.
 fn every_other_dropped(hashes: bool) -> Store {
     let mut store = new_store();
-    store.set_hashes_compactions(hashes);
+    store.set_hashed_bytes_max((!hashes).then_some(0));
     put_each(&mut store, (0..120).map(|number| number / 2), 1000);
     compact_all(&mut store);
     store
@@ -82,11 +82,48 @@ fn the_hashes_of_the_last_ten_compactions_are_remembered() {
 #[test]
 fn compactions_are_merged_only_when_their_queue_is_full() {
     let mut sweeper = Sweeper::new(-1, -1);
-    (1..=PENDING_COMPACTIONS_MAX as i64).for_each(|revision| sweeper.schedule(revision, revision - 1));
+    let at = |revision| Compaction { revision, previous: revision - 1, remember: true, present_bytes: 0 };
+    (1..=PENDING_COMPACTIONS_MAX as i64).for_each(|revision| sweeper.push(at(revision)));
     assert!(sweeper.waiting.iter().all(|it| it.remember && it.previous == it.revision - 1));
-    sweeper.schedule(100, 64);
-    let last = sweeper.waiting[PENDING_COMPACTIONS_MAX - 1];
-    assert_eq!((sweeper.waiting.len(), last.previous, last.revision, last.remember), (64, 63, 100, false));
+    sweeper.push(at(65));
+    let first = sweeper.waiting[0];
+    assert_eq!((sweeper.waiting.len(), first.previous, first.revision, first.remember), (64, 0, 2, false));
+    assert!(sweeper.waiting.iter().skip(1).all(|it| it.remember && it.previous == it.revision - 1));
+}
+
+#[test]
+fn the_present_keys_at_a_compaction_decide_whether_it_leaves_a_hash() {
+    const PRESENT_BYTES: u64 = 10 * (5 + 100 + RECORD_OVERHEAD_BYTES);
+    for (bytes_max, has_hash) in [(PRESENT_BYTES, true), (PRESENT_BYTES - 1, false)] {
+        let mut store = new_store();
+        store.set_hashed_bytes_max(Some(bytes_max));
+        (0..3).for_each(|_| put_together(&mut store, 0..10, 100));
+        compact(&mut store, 4);
+        // Members differ in how many entries they apply before they sweep.
+        put_together(&mut store, 10..20, 100);
+        store.publish();
+        sweep(&mut store);
+        assert_eq!(store.reader().view().hash_of_compaction(4).is_some(), has_hash);
+    }
+}
+
+#[test]
+fn a_hash_is_ambiguous_if_no_key_exists_after_a_compaction() {
+    for (has_earlier_compaction, deleted_end) in [(true, key(2)), (true, key(1)), (false, key(2))] {
+        let mut store = new_store();
+        put_together(&mut store, 0..2, 1);
+        if has_earlier_compaction {
+            compact(&mut store, 2);
+        }
+        delete(&mut store, &key(0), &deleted_end);
+        let before = store.image().hash_kv(3, crate::HashRule::V3_7).unwrap();
+        compact(&mut store, 3);
+        sweep(&mut store);
+        let after = store.image().hash_of_compaction(3).unwrap();
+        let expected = has_earlier_compaction && deleted_end == key(2);
+        assert_eq!([before.hash != after.hash, before.is_ambiguous, after.is_ambiguous], [expected; 3]);
+        assert_eq!(store.image().hash_kv(0, crate::HashRule::V3_7).unwrap().is_ambiguous, deleted_end == key(2));
+    }
 }
 
 #[test]
@@ -103,9 +140,9 @@ fn a_commit_knows_the_records_of_the_sweeps_that_end_in_it() {
 
 #[test]
 fn a_deleted_record_is_expected_to_copy_at_most_one_leaf_of_others() {
-    let copied_bytes = |hashes, keys, value_len| {
+    let copied_bytes = |hashes: bool, keys, value_len| {
         let mut store = new_store();
-        store.set_hashes_compactions(hashes);
+        store.set_hashed_bytes_max((!hashes).then_some(0));
         put_each(&mut store, (0..3).chain(0..keys), value_len);
         compact_all(&mut store);
         commit(&mut store);

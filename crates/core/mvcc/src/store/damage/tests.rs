@@ -274,7 +274,7 @@ fn a_sweep_waits_for_a_commit_after_each_lost_leaf_and_ends_with_the_right_sums(
             stopped.erase_leaf(*number);
         }
         let (mut store, mut commits) = (open(&stopped.disk, with_all_files()), 0);
-        store.set_hashes_compactions(hashes);
+        store.set_hashed_bytes_max((!hashes).then_some(0));
         while store.sweep(7).unwrap() != SweepProgress::Idle {
             if store.sweep_awaits_commit() {
                 let swept = store.swept_records();
@@ -321,7 +321,7 @@ fn a_sweep_passes_a_lost_leaf_of_which_it_drops_nothing() {
         });
         stopped.erase_leaf(25);
         let mut store = open(&stopped.disk, with_all_files());
-        store.set_hashes_compactions(hashes);
+        store.set_hashed_bytes_max((!hashes).then_some(0));
         compact_all(&mut store);
         sweep(&mut store);
         assert_eq!((store.swept_records(), store.image().compaction_hashes().len()), (2, 0));
