@@ -2,7 +2,9 @@
 
 use crate::common::{Server, http, put, until};
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
-use proto::etcdserverpb::{DefragmentRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
+use proto::etcdserverpb::{
+    CompactionRequest, DefragmentRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use testkit::TempDir;
@@ -80,6 +82,27 @@ async fn the_database_can_be_kept_in_memory_and_defragmented_at_the_start() {
     let locked = status.lines().find_map(|line| line.strip_prefix("VmLck:")).expect("a line").trim();
     assert_ne!(locked, "0 kB");
     server.writes("Skipping defragmentation").await;
+    server.stop();
+}
+
+#[tokio::test]
+async fn a_compaction_is_logged_with_the_size_that_it_has_left() {
+    let scratch = TempDir::new("logged-size");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let (mut kv, mut maintenance) = (server.kv().await, server.maintenance().await);
+    for _ in 0..4 {
+        put(&mut kv, "k", vec![7; 500_000]).await.expect("put");
+    }
+    let revision = put(&mut kv, "k", Vec::new()).await.expect("put").header.expect("a header").revision;
+    // The values are in the file afterwards.
+    maintenance.defragment(DefragmentRequest {}).await.expect("defragmented");
+    kv.compact(CompactionRequest { revision, physical: false }).await.expect("compacted");
+    server.writes("finished scheduled compaction").await;
+    let log = server.log();
+    let line = log.lines().find(|line| line.contains("finished scheduled compaction")).expect("the line");
+    let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
+    let in_use = line["current-db-size-in-use-bytes"].as_u64().expect("a number");
+    assert!(in_use < 100_000, "{line}");
     server.stop();
 }
 

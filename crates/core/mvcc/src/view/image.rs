@@ -8,7 +8,7 @@ use proto::mvccpb::KeyValue;
 
 use crate::backend::layers::Layers;
 use crate::backend::scan::RawScan;
-use crate::backend::{Bucket, SnapshotSource};
+use crate::backend::{Bucket, MetaKey, SnapshotSource};
 use crate::error::{Error, Result};
 use crate::index::{Index, KeyMeta, KeyRange};
 use crate::record;
@@ -47,6 +47,11 @@ impl Image {
     /// The newest compacted revision; -1 if there is none.
     pub fn compact_revision(&self) -> i64 {
         self.compact_revision
+    }
+
+    /// The newest compaction whose deletions are all in the file; -1 if there is none.
+    pub fn committed_compaction(&self) -> Result<i64> {
+        self.layers.file.meta_revision(MetaKey::FinishedCompact)
     }
 
     /// The last applied entry: consistent index and its term.

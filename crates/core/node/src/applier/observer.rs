@@ -14,6 +14,8 @@ pub trait Observer: Send {
     fn sweeping(&mut self, _through: SweepStage) {}
     /// The slice has ended. `swept_records` is the number of records swept since the start.
     fn swept(&mut self, _progress: SweepProgress, _swept_records: u64, _image: &Image) {}
+    /// A commit has ended. The sizes of the file are those of that commit.
+    fn committed(&mut self, _image: &Image) {}
     /// The state was replaced. Its sweep has ended, and the new one counts its swept records from 0.
     fn replaced(&mut self) {}
     /// The storage was migrated to this version.

@@ -13,7 +13,7 @@ use state::v2::{ErrorCode, V2Error};
 use state::{ApplyError, ApplyResponse, Effect, Version};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use telemetry::logging::lines::{self, Compacted, SlowApply};
+use telemetry::logging::lines::{self, Compacted, DatabaseSize, SlowApply};
 use telemetry::metrics::Metrics;
 
 /// Observes the applier, on the thread that runs it.
@@ -34,12 +34,14 @@ pub struct Times {
     /// Start of the compaction in progress, and the total of records swept before it.
     sweep: Option<(Instant, u64)>,
     swept: u64,
+    /// Compactions that are swept. Their lines wait for the commit that frees their space.
+    unlogged: Vec<Compacted>,
 }
 
 impl Default for Times {
     fn default() -> Times {
         let now = Instant::now();
-        Times { entry: now, slice: (now, SweepStage::Records), sweep: None, swept: 0 }
+        Times { entry: now, slice: (now, SweepStage::Records), sweep: None, swept: 0, unlogged: Vec::new() }
     }
 }
 
@@ -105,6 +107,14 @@ impl node::Observer for ApplyObserver {
         self.times.swept = swept_records;
     }
 
+    fn committed(&mut self, image: &Image) {
+        // If the mark can't be read, the member reports that damage by itself.
+        let is_committed = |done: &mut Compacted| image.committed_compaction().is_ok_and(|last| done.revision <= last);
+        for done in self.times.unlogged.extract_if(.., is_committed) {
+            lines::compaction_finished(&done, DatabaseSize::of(image));
+        }
+    }
+
     fn replaced(&mut self) {
         (self.times.sweep, self.times.swept) = (None, 0);
     }
@@ -130,18 +140,11 @@ fn without_values(error: &ApplyError) -> String {
 }
 
 impl ApplyObserver {
-    fn finished(&self, revision: i64, took: Duration, keys: u64, image: &Image) {
+    fn finished(&mut self, revision: i64, took: Duration, keys: u64, image: &Image) {
         self.metrics.compaction_total.observe(took);
         let unix_secs = self.clock.now().unix_millis / 1000;
         self.gauges.compacted_at(i64::try_from(unix_secs).unwrap_or(i64::MAX));
-        // A compaction that was interrupted and resumed has no hash.
-        let remembered = image.hash_of_compaction(revision);
-        let hash = remembered.map(|remembered| remembered.hash);
-        let (db_bytes, db_bytes_in_use) = (image.size(), image.size_in_use());
-        lines::compaction_finished(&Compacted { revision, took, keys, hash, db_bytes, db_bytes_in_use });
-        if let Some(hash) = remembered {
-            lines::compaction_hash(&hash);
-        }
+        self.times.unlogged.push(Compacted { revision, took, keys, hash: image.hash_of_compaction(revision) });
     }
 
     fn count_leases(&self, effects: &[Effect]) {

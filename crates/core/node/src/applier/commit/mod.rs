@@ -67,6 +67,7 @@ impl Applier {
                 };
                 if let Some(committed) = committed {
                     self.state.committed(committed);
+                    self.observer.committed(self.state.image());
                 }
                 if let Some(mut sealed) = sealed {
                     if lacks_snapshot_file {

@@ -112,7 +112,7 @@ pub fn compacting_index(revision: i64) {
 
 /// The hash of a compaction was stored, so that it can be compared with those of other members.
 #[track_caller]
-pub fn compaction_hash(hash: &HashKv) {
+fn compaction_hash(hash: &HashKv) {
     let fields = [
         ("hash", hash.hash.into()),
         ("revision", hash.hash_revision.into()),
@@ -126,23 +126,24 @@ pub struct Compacted {
     pub revision: i64,
     pub took: Duration,
     pub keys: u64,
-    /// `None` if the compaction was resumed after a restart.
-    pub hash: Option<u32>,
-    pub db_bytes: u64,
-    pub db_bytes_in_use: u64,
+    /// `None` if the compaction was resumed after a restart, or the store is large.
+    pub hash: Option<HashKv>,
 }
 
-/// All compacted revisions were removed.
+/// All compacted revisions were removed, which has left the database with this size.
 #[track_caller]
-pub fn compaction_finished(done: &Compacted) {
+pub fn compaction_finished(done: &Compacted, size: DatabaseSize) {
     let mut fields: Vec<Field<'_>> = vec![
         ("compact-revision", done.revision.into()),
         ("took", done.took.into()),
         ("number-of-keys-compacted", done.keys.into()),
     ];
-    fields.extend(done.hash.map(|hash| ("hash", hash.into())));
-    fields.extend(size_fields(DatabaseSize { bytes: done.db_bytes, bytes_in_use: done.db_bytes_in_use }));
+    fields.extend(done.hash.map(|hash| ("hash", hash.hash.into())));
+    fields.extend(size_fields(size));
     info("finished scheduled compaction", &fields);
+    if let Some(hash) = &done.hash {
+        compaction_hash(hash);
+    }
 }
 
 /// A Snapshot call begins to send a database of this size.
@@ -184,6 +185,12 @@ pub fn sent_snapshot(bytes: u64, took: Duration, storage_version: &str) {
 pub struct DatabaseSize {
     pub bytes: u64,
     pub bytes_in_use: u64,
+}
+
+impl DatabaseSize {
+    pub fn of(image: &mvcc::Image) -> DatabaseSize {
+        DatabaseSize { bytes: image.size(), bytes_in_use: image.size_in_use() }
+    }
 }
 
 /// A defragmentation of this file begins.
