@@ -8,6 +8,7 @@ mod cluster;
 mod common;
 mod compatibility;
 mod console;
+mod defrag;
 mod discovery;
 mod encodings;
 mod gateway;

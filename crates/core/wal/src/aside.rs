@@ -1,7 +1,7 @@
 //! Keeps data that a member discards, in directories at the top of its data directory.
 //!
-//! There are two kinds of copies. A *precaution* is deleted automatically to make room for newer copies, or if the disk
-//! is short of space. The other kind may be the only copy of the newest data, so only an operator deletes it. A member
+//! There are two kinds of copies. A *precaution* is deleted automatically to make room for newer copies, if the disk
+//! is short of space, or by a defragmentation. The other kind may be the only copy of the newest data, so only an operator deletes it. A member
 //! that has [`KEPT_MAX`] such copies refuses to discard more data.
 //!
 //! `member`, `snap` and the log may each be on a different file system. So files are handled one by one, and are copied
@@ -65,6 +65,13 @@ pub struct Kept {
 impl Kept {
     pub fn age(&self, now_unix_secs: u64) -> Duration {
         Duration::from_secs(now_unix_secs.saturating_sub(self.unix_secs))
+    }
+
+    /// Durably deletes a precaution. The directory of a repair stays for [`REPAIR_MEMORY`].
+    pub fn delete(&self, disk: &dyn Disk, now_unix_secs: u64) -> io::Result<()> {
+        assert!(self.reason.is_precaution(), "only an operator may delete {}", self.path.display());
+        delete_old_copy(disk, self, now_unix_secs)?;
+        if disk.exists(&self.path)? { disk.sync_dir(&self.path) } else { disk.sync_dir(&parent(&self.path)) }
     }
 }
 
@@ -179,7 +186,7 @@ impl MemberDir {
     }
 
     /// The precautions that still have files, oldest first.
-    fn precautions(&self, disk: &dyn Disk) -> Vec<Kept> {
+    pub fn precautions(&self, disk: &dyn Disk) -> Vec<Kept> {
         self.kept(disk).into_iter().filter(|kept| kept.reason.is_precaution() && !is_empty(disk, &kept.path)).collect()
     }
 }

@@ -60,9 +60,11 @@ impl MemberContext {
 
     /// Makes responses that wait for their clients release their old views. Never ends.
     pub async fn refresh_views(self: Arc<Self>) {
-        let mut lacked_room = false;
+        let (mut lacked_room, mut defragmentations) = (false, self.gauges.defragmentations());
         loop {
-            tokio::time::sleep(crate::pins::REFRESH_INTERVAL).await;
+            let is_defragmenting = self.gauges.is_defragmenting();
+            let pause = if is_defragmenting { crate::defrag::REFRESH_INTERVAL } else { crate::pins::REFRESH_INTERVAL };
+            drop(tokio::time::timeout(pause, defragmentations.changed()).await);
             let view = self.published.reader.view();
             self.gauges.pins.refresh(
                 std::time::Instant::now(),
@@ -71,6 +73,11 @@ impl MemberContext {
                 self.gauges.is_defragmenting(),
             );
             self.hubs.move_views(view.kv());
+            if self.gauges.is_defragmenting() {
+                for (load, account) in self.hubs.begin_loads() {
+                    crate::defrag::load_events(&self, load, &account);
+                }
+            }
             // Writes that come through other members are checked against this member's quota only in the applier.
             let lacks_room =
                 !self.settings.quota.fits(view.kv().size(), 1) && !self.settings.has_room_for_spare_pages();

@@ -25,7 +25,6 @@ use state::command::Caller;
 use state::{EntryRequest, LocalReader, StateView};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use telemetry::logging::lines::{self, DatabaseSize};
 use telemetry::metrics::Op;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -219,40 +218,6 @@ impl MemberHandle {
             let _raised = Box::pin(raising).await;
         }
         Err(ClientError::NoSpace.into())
-    }
-
-    /// Rewrites the backend file without its free pages.
-    pub async fn defragment(&self) -> Result<(), Failure> {
-        let pauses = self.shared.settings.gates.enabled(Gate::StopGRPCServiceOnDefrag);
-        if pauses {
-            lines::grpc_status("", "NOT_SERVING", "defrag is active");
-        }
-        let outcome = self.defragment_backend().await;
-        if pauses {
-            lines::grpc_status("", "SERVING", "defrag is finished");
-        }
-        outcome
-    }
-
-    fn database_size(&self) -> DatabaseSize {
-        let view = self.view();
-        DatabaseSize { bytes: view.kv().size(), bytes_in_use: view.kv().size_in_use() }
-    }
-
-    async fn defragment_backend(&self) -> Result<(), Failure> {
-        let (began, _running) = (Instant::now(), self.shared.gauges.defragmenting());
-        let before = self.database_size();
-        lines::defragmenting(&self.shared.settings.database, before);
-        let ticket = self.next_ticket();
-        match self.ask_applier(ticket, ApplierMessage::Defragment(ticket)).await? {
-            Reply::Applied(Ok(_)) => {
-                self.shared.metrics.backend_defrag.observe(began.elapsed());
-                lines::defragmented(&self.shared.settings.database, before, self.database_size(), began.elapsed());
-                Ok(())
-            }
-            Reply::Applied(Err(error)) => Err(error.into()),
-            _ => Err(Failure::wrong_reply()),
-        }
     }
 
     /// Sends an item to the applier and waits for the reply to `ticket`.

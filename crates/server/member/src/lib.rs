@@ -12,6 +12,7 @@ pub mod caller_gone;
 pub mod cleanups;
 mod committer;
 pub mod context;
+pub mod defrag;
 pub mod driver;
 pub mod failure;
 pub mod granted_locks;

@@ -211,6 +211,16 @@ impl Hub {
         });
     }
 
+    /// Begins to load the queued events that [`Hub::move_views`] could not move.
+    pub fn begin_loads(&mut self) -> Vec<(StreamId, super::EventsLoad)> {
+        let mut loads = Vec::new();
+        for id in &self.queued.storing {
+            let stored = self.streams.get_mut(id).into_iter().flat_map(Stream::stored_events);
+            loads.extend(stored.filter_map(|stored| Some((*id, stored.begin_load()?))));
+        }
+        loads
+    }
+
     /// Removes a stream with its watchers, and drops its queued responses.
     pub fn close_stream(&mut self, id: StreamId) {
         let Some(stream) = self.streams.remove(&id) else {

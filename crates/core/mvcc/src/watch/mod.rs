@@ -46,6 +46,6 @@ pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
 pub use missed::Missed;
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
 pub use router::{Interest, QuietRange, Route, Router};
-pub use stored::StoredEvents;
+pub use stored::{EventsLoad, StoredEvents};
 pub use stream::QueueMemory;
 pub use sync::SyncError;

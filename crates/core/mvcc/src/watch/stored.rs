@@ -1,7 +1,10 @@
 //! Events that stay in the store until they are sent, so that a large revision never has to be in memory as a whole for
 //! each watcher.
 
+use std::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
+use nonpoison::Mutex;
 
 use super::cold_values::ColdValues;
 use super::encode::{encode, encoded_len};
@@ -15,11 +18,13 @@ use crate::event::EventKind;
 use crate::revision::Revision;
 use crate::view::{EventScan, View};
 
-/// The events of one response, all of one revision, that are not read yet.
+/// A load holds about this many bytes of events twice.
+const LOAD_STEP_BYTES: usize = 256 << 10;
+
+/// The events of one response, all of one revision, that are not read yet. Clones share their source.
 #[derive(Clone, Debug)]
 pub struct StoredEvents {
-    /// The view from which the events are read; `None` after [`StoredEvents::give_up`] has released it.
-    view: Option<View>,
+    source: Arc<Mutex<Source>>,
     target: WatchTarget,
     no_put: bool,
     no_delete: bool,
@@ -27,6 +32,48 @@ pub struct StoredEvents {
     rest: Span,
     /// How often [`StoredEvents::move_to`] has failed.
     pub(super) failed_moves: u32,
+}
+
+/// Where the events are read from.
+#[derive(Clone, Debug)]
+enum Source {
+    Store(View),
+    /// An [`EventsLoad`] is about to release the view.
+    Loading(View),
+    /// Encoded, up to the last event.
+    Memory(Bytes),
+    GivenUp,
+}
+
+/// Takes events from their view into memory, while their response is queued or sent. If it is dropped before it has succeeded,
+/// the events are given up. So it releases the view in any case.
+pub struct EventsLoad(StoredEvents);
+
+impl EventsLoad {
+    /// The memory that the events will take.
+    pub fn bytes(&self) -> usize {
+        self.0.rest.bytes
+    }
+
+    /// Blocks on the disk. `charge` ties the account of the memory to the bytes.
+    pub fn run(mut self, charge: impl FnOnce(Bytes) -> Bytes) -> Result<()> {
+        let mut all = Vec::with_capacity(self.bytes());
+        while !self.0.is_empty() {
+            all.extend_from_slice(&self.0.read(LOAD_STEP_BYTES)?);
+        }
+        let loaded = Source::Memory(charge(all.into()));
+        *self.0.source.lock() = loaded;
+        Ok(())
+    }
+}
+
+impl Drop for EventsLoad {
+    fn drop(&mut self) {
+        let mut source = self.0.source.lock();
+        if matches!(*source, Source::Loading(_)) {
+            *source = Source::GivenUp;
+        }
+    }
 }
 
 /// Consecutive events of a watcher.
@@ -53,10 +100,26 @@ impl StoredEvents {
         self.rest.bytes.min(bytes_min + self.rest.largest_len)
     }
 
-    /// The next events, encoded, up to the one that reaches `bytes_min`. Blocks on the disk. Fails with `Compacted` if
-    /// the view was given up.
+    /// The next bytes of the encoded events: at least `bytes_min`, or the rest. Blocks on the disk. Fails with `Compacted` if
+    /// the events were given up.
     pub fn read(&mut self, bytes_min: usize) -> Result<Bytes> {
-        let view = self.view.as_ref().ok_or(Error::Compacted)?;
+        let source = self.source.lock().clone();
+        match source {
+            Source::Store(view) | Source::Loading(view) => self.read_view(&view, bytes_min),
+            Source::Memory(loaded) => {
+                let (start, len) = (loaded.len() - self.rest.bytes, bytes_min.min(self.rest.bytes));
+                self.rest.bytes -= len;
+                if self.rest.bytes == 0 {
+                    self.rest.count = 0;
+                }
+                Ok(loaded.slice(start..start + len))
+            }
+            Source::GivenUp => Err(Error::Compacted),
+        }
+    }
+
+    /// Ends with the event that reaches `bytes_min`.
+    fn read_view(&mut self, view: &View, bytes_min: usize) -> Result<Bytes> {
         let (mut out, main) = (BytesMut::with_capacity(self.read_bytes_max(bytes_min)), self.rest.first.main);
         let unexpected = || Error::Corrupt {
             bucket: Bucket::Key.name(),
@@ -87,18 +150,30 @@ impl StoredEvents {
     }
 
     /// Continues in a newer view if that has the same events and previous values, so that the old one can be released.
+    /// Returns false if the events keep an older view.
     pub fn move_to(&mut self, newer: &View) -> bool {
-        let is_kept = self.view.as_ref().is_some_and(|view| view.is_kept_in(newer, self.rest.first.main - 1));
+        let Source::Store(view) = &mut *self.source.lock() else { return true };
+        let is_kept = view.is_kept_in(newer, self.rest.first.main - 1);
         if is_kept {
-            self.view = Some(newer.clone());
+            *view = newer.clone();
         } else {
             self.failed_moves += 1;
         }
         is_kept
     }
 
+    /// Begins to release the view, if [`StoredEvents::move_to`] has failed to.
+    pub fn begin_load(&self) -> Option<EventsLoad> {
+        let mut source = self.source.lock();
+        match &*source {
+            Source::Store(view) if self.failed_moves > 0 => *source = Source::Loading(view.clone()),
+            _ => return None,
+        }
+        Some(EventsLoad(self.clone()))
+    }
+
     pub(super) fn give_up(&mut self) {
-        self.view = None;
+        *self.source.lock() = Source::GivenUp;
     }
 }
 
@@ -133,8 +208,8 @@ impl StoredPlan {
         let Watcher { target, no_put, no_delete, prev_kv, .. } = watcher;
         let response = |(number, rest): (usize, &Span)| {
             let (no_put, no_delete, prev_kv, rest) = (*no_put, *no_delete, *prev_kv, *rest);
-            let (view, target) = (Some(view.clone()), target.clone());
-            let stored = StoredEvents { view, target, no_put, no_delete, prev_kv, rest, failed_moves: 0 };
+            let (source, target) = (Arc::new(Mutex::new(Source::Store(view.clone()))), target.clone());
+            let stored = StoredEvents { source, target, no_put, no_delete, prev_kv, rest, failed_moves: 0 };
             let events = Some(Events::Stored(Box::new(stored)));
             let mut response = StreamResponse { events, events_len: rest.bytes, ..self.empty.clone() };
             response.head.fragment = number + 1 < self.spans.len();

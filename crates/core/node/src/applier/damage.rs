@@ -28,6 +28,15 @@ impl Applier {
         self.damage.is_stalled
     }
 
+    pub fn is_verified_and_undamaged(&self) -> bool {
+        self.state.store().is_verified() && self.damage.failure.is_none() && self.state.image().damage().is_none()
+    }
+
+    /// See [`wal::MemberDir::precautions`].
+    pub fn precautions(&self) -> Vec<wal::aside::Kept> {
+        self.options.dir.precautions(self.options.state.disk.as_ref())
+    }
+
     /// See [`mvcc::Store::set_verified`]. Like the next two functions, it takes effect with [`Applier::wake`].
     pub fn set_verified(&mut self) {
         self.state.store_mut().set_verified();

@@ -143,7 +143,16 @@ impl Batches {
 
     /// See [`member::pins::MoveTo`].
     pub(super) fn move_to(&mut self, newer: &View) -> bool {
-        self.parts.iter_mut().map(|part| part.move_to(newer)).filter(|has_moved| !has_moved).count() == 0
+        let have_moved =
+            self.parts.iter_mut().map(|part| part.move_to(newer)).filter(|has_moved| !has_moved).count() == 0;
+        if self.shared.gauges.is_defragmenting()
+            && let Some(Part::Events(events)) = self.parts.front()
+            && let Some(load) = events.begin_load()
+        {
+            member::defrag::load_events(&self.shared, load, self.account());
+            return true;
+        }
+        have_moved
     }
 
     pub fn must_read(&self) -> bool {

@@ -19,7 +19,6 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::*;
 use state::{ApplyResponse, Version};
 use std::time::Instant;
-use telemetry::logging::lines;
 use telemetry::metrics::Op;
 use tonic::{Request, Response, Status};
 
@@ -115,9 +114,7 @@ impl MaintenanceService {
     ) -> Result<Response<DefragmentResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         credentials.require(&self.handle, Method::Defragment.privilege()).await.map_err(status)?;
-        lines::defragment(false);
-        self.handle.defragment().await?;
-        lines::defragment(true);
+        member::defrag::run(&self.handle).await?;
         Ok(Response::new(DefragmentResponse { header: None }))
     }
 

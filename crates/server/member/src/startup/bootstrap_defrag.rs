@@ -1,7 +1,7 @@
 //! `--bootstrap-defrag-threshold-megabytes`: defragments before clients are served, if that frees enough space.
 
 use crate::handle::MemberHandle;
-use telemetry::logging::{self, Field, lines};
+use telemetry::logging::{self, Field};
 
 /// Defragments if that frees at least `threshold_bytes`. If it fails, the member serves nevertheless.
 pub async fn defragment(handle: &MemberHandle, threshold_bytes: u64) {
@@ -21,9 +21,6 @@ pub async fn defragment(handle: &MemberHandle, threshold_bytes: u64) {
         ];
         return logging::info("Skipping defragmentation", &fields);
     }
-    lines::defragment(false);
-    match handle.defragment().await {
-        Ok(()) => lines::defragment(true),
-        Err(failure) => logging::error("failed to defragment", &[("error", failure.to_string().into())]),
-    }
+    // A failure is logged there.
+    drop(crate::defrag::run(handle).await);
 }

@@ -41,6 +41,7 @@ pub struct WatchHub {
 struct Inner {
     hub: Hub,
     wakeups: HashMap<StreamId, Arc<Notify>>,
+    accounts: HashMap<StreamId, Account>,
 }
 
 /// Queued events only spare a watcher reading them from the store, so they get memory only while there is plenty.
@@ -115,6 +116,16 @@ impl Hubs {
         }
     }
 
+    /// See [`Hub::begin_loads`]. Each load comes with the account of its stream.
+    pub(crate) fn begin_loads(&self) -> Vec<(mvcc::watch::EventsLoad, Account)> {
+        let (hubs, mut all) = (self.all.lock().clone(), Vec::new());
+        for hub in hubs.iter().filter_map(Weak::upgrade) {
+            let Inner { hub, accounts, .. } = &mut *hub.lock();
+            all.extend(hub.begin_loads().into_iter().map(|(id, load)| (load, accounts[&id].clone())));
+        }
+        all
+    }
+
     fn add(&self, hub: &Arc<Mutex<Inner>>) {
         self.all.lock().push(Arc::downgrade(hub));
     }
@@ -138,7 +149,7 @@ impl WatchHub {
             ..HubConfig::default()
         };
         let hub = Hub::new(shared.published.reader.view().kv(), config, route);
-        let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new() }));
+        let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new(), accounts: HashMap::new() }));
         shared.hubs.add(&inner);
         WatchHub { inner, shared, clock, progress_every, feeder_wakeup: Arc::new(Notify::new()) }
     }
@@ -154,6 +165,7 @@ impl WatchHub {
         inner.hub.set_caller(id, CallerNumber(BuildHasherDefault::<DefaultHasher>::default().hash_one(caller)));
         inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
         inner.wakeups.insert(id, woken.clone());
+        inner.accounts.insert(id, account.clone());
         WatchStream { hub: self.clone(), id, woken }
     }
 
@@ -362,5 +374,6 @@ impl Drop for WatchStream {
         let mut inner = self.hub.inner.lock();
         inner.hub.close_stream(self.id);
         inner.wakeups.remove(&self.id);
+        inner.accounts.remove(&self.id);
     }
 }

@@ -174,6 +174,35 @@ fn a_piece_of_stored_events_ends_with_the_one_that_reaches_its_bytes() {
 }
 
 #[test]
+fn events_that_a_compaction_has_passed_are_loaded_while_they_are_read_or_else_given_up() {
+    for has_memory in [true, false] {
+        let mut store = new_store();
+        put_together(&mut store, 0..10, 100);
+        let before = store.image().snapshot();
+        store.publish();
+        delete(&mut store, b"\0", b"\0");
+        let published = Published { before, batch: store.publish().unwrap() };
+        let (whole, mut stored) = (encoded(&published.whole(&everything()).events), published.stored());
+        assert!(stored.begin_load().is_none(), "it has not failed to move");
+        let mut pieces = vec![stored.read(1).unwrap()];
+        compact(&mut store, 3);
+        assert!(!stored.move_to(&store.image().snapshot()));
+        let load = stored.begin_load().unwrap();
+        assert_eq!((load.bytes(), stored.begin_load().is_none()), (whole.len() - pieces[0].len(), true));
+        pieces.push(stored.read(1).unwrap());
+        if has_memory {
+            load.run(|bytes| bytes).unwrap();
+            pieces.extend(std::iter::from_fn(|| (!stored.is_empty()).then(|| stored.read(7).unwrap())));
+            assert_eq!(pieces.concat(), whole);
+        } else {
+            drop(load);
+            assert!(matches!(stored.read(1), Err(crate::Error::Compacted)));
+        }
+        assert!(stored.move_to(&store.image().snapshot()), "it needs no view");
+    }
+}
+
+#[test]
 fn stored_events_move_to_a_view_that_has_their_previous_values() {
     let mut store = new_store();
     put_each(&mut store, [0; 3], 1);
