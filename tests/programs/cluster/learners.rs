@@ -19,6 +19,10 @@ async fn what_a_learner_refuses_goes_to_another_endpoint() {
     let top = etcdctl(learner.port, &["top"]).expect("a learner has callers too");
     assert!(top.contains("127.0.0.1"), "{top}");
 
+    let defragmented =
+        etcdctl(voter.port, &["defrag", "--cluster", "--command-timeout=1m"]).expect("it works at a learner");
+    assert_eq!(defragmented.lines().count(), 2, "{defragmented}");
+
     // The flag adds to the list, so the learner stands first.
     let both = |words: &[&str]| etcdctl(learner.port, &[&["--endpoints", &voter.url()], words].concat());
     for round in 0..4 {

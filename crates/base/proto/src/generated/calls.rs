@@ -411,7 +411,7 @@ pub(super) static ROWS: [Row; 67] = [
         names_keys: false,
         may_delay: true,
         may_block: false,
-        for_learners: false,
+        for_learners: true,
         proxy: ProxyRoute::Forward,
     },
     Row {

@@ -38,7 +38,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     context::run(invocation, async |ctx| {
         let mut failed = false;
-        for endpoint in ctx.endpoints_without_spares(invocation).await? {
+        for endpoint in ctx.selected_endpoints(invocation).await? {
             failed |= !defragment(ctx, &endpoint).await?;
         }
         if failed { Err(Exit::silent(1)) } else { Ok(()) }
