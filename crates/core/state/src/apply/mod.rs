@@ -61,9 +61,8 @@ impl ApplyContext<'_, '_> {
         // voters' quotas limit the learner's database too. A new learner also applies the entries before its addition,
         // when it is not a member yet.
         if result.is_ok() && !fits && self.tables.members.is_voter(self.config.member_id) {
-            // The write takes effect; only the response reports the exceeded quota.
+            // The write has taken effect, so its response is no error, unlike in etcd. The alarm stops the later ones.
             self.effects.push(Effect::RaiseNoSpace);
-            return Ok(Err(ClientError::NoSpace.into()));
         }
         if self.lister.has_met_damage {
             return Ok(Err(ClientError::Damaged.into()));

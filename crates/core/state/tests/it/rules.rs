@@ -83,7 +83,7 @@ fn quota_comes_last_and_decides_nothing() {
     m.reopen();
     assert_eq!(refusal(&mut m, as_user("u", put("k"))), Some(ClientError::PermissionDenied));
     let applied = m.request(as_user("root", put("k")));
-    assert_eq!(applied.outcome, Some(Err(ClientError::NoSpace.into())));
+    assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
     assert_eq!(applied.effects, [Effect::RaiseNoSpace]);
     assert_eq!(applied.revision, 2);
 }

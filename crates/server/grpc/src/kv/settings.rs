@@ -15,8 +15,7 @@ use state::command::Caller;
 use telemetry::logging;
 use telemetry::metrics::Op;
 
-/// The caller must already be permitted to change the settings. A member above its quota applies the transaction, but
-/// still answers `NoSpace`.
+/// The caller must already be permitted to change the settings.
 pub(super) async fn propose(
     handle: &MemberHandle,
     credentials: &Credentials,

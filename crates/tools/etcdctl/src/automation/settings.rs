@@ -167,7 +167,7 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
         match client.call(&methods::TXN, txn).await {
             Ok(response) if response.succeeded => return Ok(()),
             Ok(_) => {}
-            // A member above its quota says so even if it has applied the transaction. The next turn shows whether it has.
+            // Above its quota, etcd or Quorate 0.4.0 says so even if it has applied the transaction. The next turn shows that.
             Err(error) if error.known() == Some(ClientError::NoSpace) && !has_met_quota => has_met_quota = true,
             Err(error) => return Err(error),
         }
