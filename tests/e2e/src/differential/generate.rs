@@ -218,7 +218,12 @@ impl Generator {
 
     fn branch(&mut self, depth: u32) -> Vec<RequestOp> {
         let ops = self.random.random_range(0..4);
-        (0..ops).map(|_| self.request_op(depth)).collect()
+        let mut ops = Vec::from_iter((0..ops).map(|_| self.request_op(depth)));
+        // After such a deletion, a put that keeps a value or a lease would crash the reference.
+        if let Some(first) = ops.iter().position(deletes_with_open_end) {
+            ops[first..].iter_mut().for_each(keep_nothing);
+        }
+        ops
     }
 
     fn request_op(&mut self, depth: u32) -> RequestOp {
@@ -264,5 +269,23 @@ impl Generator {
             request.watch_id = self.random.random_range(1..40);
         }
         request
+    }
+}
+
+fn deletes_with_open_end(op: &RequestOp) -> bool {
+    match &op.request {
+        Some(request_op::Request::RequestDeleteRange(delete)) => delete.range_end[..] == [0],
+        Some(request_op::Request::RequestTxn(txn)) => txn.success.iter().chain(&txn.failure).any(deletes_with_open_end),
+        _ => false,
+    }
+}
+
+fn keep_nothing(op: &mut RequestOp) {
+    match &mut op.request {
+        Some(request_op::Request::RequestPut(put)) => (put.ignore_value, put.ignore_lease) = (false, false),
+        Some(request_op::Request::RequestTxn(txn)) => {
+            txn.success.iter_mut().chain(&mut txn.failure).for_each(keep_nothing)
+        }
+        _ => {}
     }
 }

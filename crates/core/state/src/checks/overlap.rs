@@ -3,7 +3,8 @@
 //! Detected: a key put twice on one level or in two siblings; a put inside a delete of the same level, the level
 //! above, or an earlier sibling; puts of a level against all nested operations. Not detected: an earlier nested put
 //! against a later sibling's delete, deletes against deletes, and deletes with an open end (etcd treats their interval
-//! as empty).
+//! as empty). But a put that keeps a value or a lease is refused after such a delete too, because it would find nothing to keep.
+//! etcd's members would crash on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,35 @@ impl Deletes {
 
 /// Checks one branch.
 pub(super) fn check(ops: &[pb::RequestOp]) -> Result<(), ClientError> {
-    collect(ops).map(|_| ())
+    collect(ops)?;
+    check_kept_keys(ops, None).map(|_| ())
+}
+
+/// Follows the operations in the order of their execution. `deleted_from` is the lowest start of the deletes with an open end
+/// so far. Returns that start after the operations.
+fn check_kept_keys<'a>(
+    ops: &'a [pb::RequestOp],
+    mut deleted_from: Option<&'a Bytes>,
+) -> Result<Option<&'a Bytes>, ClientError> {
+    let lower = |one: Option<&'a Bytes>, other: Option<&'a Bytes>| one.into_iter().chain(other).min();
+    for op in ops {
+        match &op.request {
+            Some(Request::RequestDeleteRange(delete)) if delete.range_end[..] == [0] => {
+                deleted_from = lower(deleted_from, Some(&delete.key));
+            }
+            Some(Request::RequestPut(put))
+                if (put.ignore_value || put.ignore_lease) && deleted_from.is_some_and(|from| put.key >= *from) =>
+            {
+                return Err(ClientError::DuplicateKey);
+            }
+            Some(Request::RequestTxn(txn)) => {
+                deleted_from =
+                    lower(check_kept_keys(&txn.success, deleted_from)?, check_kept_keys(&txn.failure, deleted_from)?);
+            }
+            _ => {}
+        }
+    }
+    Ok(deleted_from)
 }
 
 fn collect(ops: &[pb::RequestOp]) -> Result<(Puts, Deletes), ClientError> {
@@ -146,6 +175,26 @@ mod tests {
         assert!(!bad(vec![del("a", "\0"), put("b")]));
         assert!(!bad(vec![del("a", "b"), put("b")]));
         assert!(!bad(vec![del("b", "a"), put("b")]));
+    }
+
+    #[test]
+    fn a_put_cannot_keep_what_a_delete_with_an_open_end_has_removed() {
+        for ignore_value in [true, false] {
+            let keep = |key: &'static str| {
+                op(Request::RequestPut(pb::PutRequest {
+                    key: key.into(),
+                    ignore_value,
+                    ignore_lease: !ignore_value,
+                    ..Default::default()
+                }))
+            };
+            assert!(bad(vec![del("b", "\0"), del("x", "\0"), keep("b")]));
+            assert!(bad(vec![del("b", "\0"), txn(vec![], vec![keep("c")])]));
+            assert!(bad(vec![txn(vec![], vec![del("b", "\0")]), keep("c")]));
+            assert!(!bad(vec![del("b", "\0"), keep("a")]));
+            assert!(!bad(vec![keep("c"), del("b", "\0")]));
+            assert!(!bad(vec![txn(vec![del("b", "\0")], vec![keep("c")])]));
+        }
     }
 
     #[test]
