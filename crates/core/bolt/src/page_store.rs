@@ -64,8 +64,8 @@ impl PageStore {
         self.checksums.as_ref().is_none_or(|checksums| pages.all(|(id, page)| checksums.get(id).matches(page)))
     }
 
-    /// Reads the pages from `first` on, whether they are in use or free, and checks those that are in use. The writer may
-    /// reuse free pages meanwhile. `txid` is the commit that the caller reads.
+    /// Reads the pages from `first` on, whether they are in use or free. With checksums, it checks those that are in use,
+    /// and returns zeros for the free ones. The writer may reuse free pages meanwhile. `txid` is the commit that the caller reads.
     pub(crate) fn read_any(&self, first: u64, bytes: &mut [u8], source: Source, txid: u64) -> Result<()> {
         let ids = first..first + (bytes.len() / self.page_size) as u64;
         // Taken before the read. A page that gets its checksum later may have been read before it was written.
@@ -73,7 +73,9 @@ impl PageStore {
         let got = self.read_from(source, first, bytes)?;
         for ((id, sum), page) in ids.zip(sums).zip(bytes.chunks_mut(self.page_size)) {
             let is_discarded = || self.checksums.as_ref().is_some_and(|all| all.is_discarded(id, sum, txid));
-            if sum != PageSum::NONE && !sum.matches(page) && !is_discarded() {
+            if sum == PageSum::NONE {
+                page.fill(0);
+            } else if !sum.matches(page) && !is_discarded() {
                 self.read_again(id, sum, page, source)?;
             }
         }

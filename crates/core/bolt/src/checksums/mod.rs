@@ -45,6 +45,8 @@ pub(crate) struct Checksums {
     /// Unreadable pages that a commit has replaced: id, checksum, and that commit. They keep their checksums for older
     /// readers, which must still fail.
     discarded: Mutex<Vec<(u64, PageSum, u64)>>,
+    /// The pages that each commit has replaced, until they lose their checksums.
+    replaced: Mutex<Vec<(u64, Vec<u64>)>>,
     file: Mutex<ChecksumFile>,
 }
 
@@ -56,6 +58,7 @@ impl Checksums {
             sums: RwLock::new(sums.unwrap_or_default()),
             damage: Mutex::default(),
             discarded: Mutex::default(),
+            replaced: Mutex::default(),
             file: Mutex::new(file),
         }
     }
@@ -93,6 +96,25 @@ impl Checksums {
             }
             sums[id as usize] = sum;
         }
+    }
+
+    /// Records the pages that the commit `txid` has replaced. Older readers still need their checksums.
+    pub fn retire(&self, txid: u64, ids: Vec<u64>) {
+        self.replaced.lock().push((txid, ids));
+    }
+
+    /// Removes the checksums of pages that have become free: all that the commits up to `txid_max` have replaced.
+    pub fn release(&self, txid_max: u64, ids: Vec<u64>) {
+        self.set(ids.into_iter().map(|id| (id, PageSum::NONE)));
+        self.replaced.lock().retain(|(txid, _)| *txid > txid_max);
+    }
+
+    /// The ascending ids of the pages that still have checksums, although the commit `txid` no longer uses them.
+    pub fn replaced_up_to(&self, txid: u64) -> Vec<u64> {
+        let mut ids = Vec::new();
+        self.replaced.lock().iter().take_while(|(by, _)| *by <= txid).for_each(|(_, pages)| ids.extend(pages));
+        ids.sort_unstable();
+        ids
     }
 
     /// Handles a page that does not match its checksum `sum`: records the damage, and succeeds if the page could be

@@ -1,5 +1,7 @@
 //! Streams a committed state as a database file, for snapshots.
 
+use std::collections::VecDeque;
+
 use bytes::{Bytes, BytesMut};
 
 use super::ReadTx;
@@ -10,15 +12,18 @@ use crate::page_store::Source;
 const CHUNK_PAGES_BYTES: u64 = 128 << 10;
 
 /// Returns the file image of a read transaction: both meta pages, then page 2 up to the high-water mark as in the
-/// file. It fails rather than return a damaged page of the transaction; free pages may contain anything.
+/// file. If the database has checksums, it fails rather than return a damaged page of the transaction, and returns zeros for
+/// the pages that were free or replaced by then, which may have deleted values.
 pub struct SnapshotStream {
     tx: ReadTx,
     offset: u64,
+    /// The replaced pages that are still to come. `None` before the first page after the meta pages.
+    replaced: Option<VecDeque<u64>>,
 }
 
 impl SnapshotStream {
     pub(crate) fn new(tx: ReadTx) -> SnapshotStream {
-        SnapshotStream { tx, offset: 0 }
+        SnapshotStream { tx, offset: 0, replaced: None }
     }
 
     /// The length of the whole image.
@@ -48,7 +53,15 @@ impl SnapshotStream {
         }
         let len = CHUNK_PAGES_BYTES.max(page_size).min(self.remaining());
         let mut chunk = BytesMut::zeroed(len as usize);
-        self.tx.shared().store.read_any(self.offset / page_size, &mut chunk, Source::System, self.tx.txid())?;
+        let (store, first, txid) = (&self.tx.shared().store, self.offset / page_size, self.tx.txid());
+        let find_replaced = || store.checksums.as_ref().map(|all| all.replaced_up_to(txid)).unwrap_or_default().into();
+        let replaced = self.replaced.get_or_insert_with(find_replaced);
+        store.read_any(first, &mut chunk, Source::System, txid)?;
+        for (id, page) in (first..).zip(chunk.chunks_mut(page_size as usize)) {
+            if replaced.pop_front_if(|next| *next == id).is_some() {
+                page.fill(0);
+            }
+        }
         self.offset += len;
         Ok(Some(chunk.freeze()))
     }

@@ -77,9 +77,10 @@ pub(crate) fn release(shared: &Shared, writer: &mut Writer, txid_max: u64) {
     let published = shared.published();
     let oldest = published.pins.keys().next().copied().unwrap_or(published.meta.txid);
     drop(published);
-    let freed = writer.free.release(oldest.min(txid_max));
+    let txid_max = oldest.min(txid_max);
+    let freed = writer.free.release(txid_max);
     if let Some(checksums) = &shared.store.checksums {
-        checksums.set(freed.into_iter().map(|id| (id, PageSum::NONE)));
+        checksums.release(txid_max, freed);
     }
 }
 
@@ -107,6 +108,9 @@ fn execute(shared: &Shared, writer: &mut Writer, mut plan: Plan, note: Option<By
     let meta = plan.meta;
     for page in pages {
         shared.store.cache.insert(page);
+    }
+    if let Some(checksums) = &shared.store.checksums {
+        checksums.retire(meta.txid, plan.freed.clone());
     }
     writer.free.retire(meta.txid, plan.freed);
     let page_count = plan.images.iter().map(|(_, image)| (image.len() / meta.page_size as usize) as u64).sum();

@@ -28,7 +28,7 @@ impl bolt::Journal for Stamps {
 }
 
 #[test]
-fn a_snapshot_has_its_own_meta_pages_and_the_other_pages_of_the_file() {
+fn a_snapshot_has_its_own_meta_pages_and_the_used_pages_of_the_file() {
     let disk = Image::of_two_branches(2, 2).up_to(300).disk();
     let db = open(&disk, &checked()).unwrap();
     db.set_journal(std::sync::Arc::new(Stamps));
@@ -40,7 +40,11 @@ fn a_snapshot_has_its_own_meta_pages_and_the_other_pages_of_the_file() {
         assert_eq!(stream.remaining() as usize, 300 * PAGE - chunks.iter().map(|chunk| chunk.len()).sum::<usize>());
     }
     assert_eq!(chunks.iter().map(|chunk| chunk.len() / PAGE).collect::<Vec<_>>(), [1, 1, 128, 128, 42]);
-    assert!(chunks[2..].concat() == dump(&disk)[2 * PAGE..]);
+    let (sent, file, stats) = (chunks[2..].concat(), dump(&disk), db.stats());
+    let pages = sent.chunks(PAGE).zip(file[2 * PAGE..].chunks(PAGE));
+    let (zeroed, used): (Vec<_>, Vec<_>) = pages.partition(|(sent, _)| sent.iter().all(|byte| *byte == 0));
+    assert_eq!(zeroed.len() as u64, stats.free_pages + stats.pending_pages);
+    assert!(used.iter().all(|(sent, stored)| sent == stored));
     // The id of the page, the transaction, and the stamp with the seal.
     let fields = |meta: &[u8]| [0, 64, 80].map(|at| number(meta, at, 8));
     assert_eq!([fields(&chunks[0]), fields(&chunks[1])], [[0, 3, 0], [1, 2, 0]]);

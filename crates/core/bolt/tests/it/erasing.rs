@@ -131,6 +131,28 @@ fn no_piece_of_a_deleted_value_stays_in_the_file() {
 }
 
 #[test]
+fn no_piece_of_a_deleted_value_is_in_a_snapshot() {
+    for seed in 0..seeds(6) {
+        let (disk, mut load) = (MemDisk::new(seed), Load::new(seed));
+        let db = open(&disk, &options_for(seed)).unwrap();
+        load.fill(&db, 10);
+        // It keeps replaced pages from becoming free.
+        let mut older_reader = (seed % 2 == 0).then(|| db.read());
+        load.fill(&db, 5);
+        let (tx, gone) = (db.read(), load.gone());
+        assert!(!gone.is_disjoint(&values_in(&dump(&disk))), "seed {seed}: the file has no deleted values");
+        let (mut stream, mut snapshot) = (tx.stream(), Vec::new());
+        while let Some(chunk) = stream.next_chunk().unwrap() {
+            snapshot.extend_from_slice(&chunk);
+            older_reader.take_if(|_| load.rng.below(4) == 0);
+            load.commit(&db, 3);
+        }
+        assert!(values_in(&snapshot).is_disjoint(&gone), "seed {seed}");
+        assert!(content_of_file(&snapshot) == content(&tx).unwrap(), "seed {seed}");
+    }
+}
+
+#[test]
 fn readers_snapshots_and_both_meta_pages_keep_their_pages() {
     let events = Events::count();
     for seed in 0..seeds(6) {
