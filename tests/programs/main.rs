@@ -34,6 +34,7 @@ mod unread;
 mod usage;
 mod version;
 mod watches;
+mod web_pages;
 mod wire;
 
 use std::path::Path;

@@ -6,7 +6,8 @@ use testkit::gateway::replay;
 
 #[test]
 fn recorded_calls_replay() {
-    let server = server(&[]);
+    // The calls were recorded with etcd's default.
+    let server = server(&["--cors=*"]);
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transcripts/gateway");
     let report = replay::replay(&folder, &server.address).expect("readable");
     assert!(report.wrong.is_empty(), "{}", report.wrong.join("\n"));
@@ -44,7 +45,7 @@ fn responses_have_a_content_type() {
     let (status, mut exchange) = post(&server, "/v3/kv/put", &[], "{\"key\":\"YQ==\",\"value\":\"MQ==\"}");
     assert_eq!(status, 200);
     assert_eq!(exchange.header("grpc-metadata-content-type"), Some("application/grpc"));
-    assert_eq!(exchange.header("access-control-allow-origin"), Some("*"));
+    assert_eq!(exchange.header("access-control-allow-origin"), None);
     let length: usize = exchange.header("content-length").expect("a length").parse().expect("a number");
     assert_eq!(exchange.rest().expect("a body").len(), length);
 }

@@ -4,7 +4,7 @@
 //! `hyper` on a [`MonitoredStream`]. [`Rewind`] tells the two apart by their first bytes. [`ConnectionState`] tracks a
 //! connection's activity for limits and shutdown, and has its account, to which both protocols charge what they hold.
 //! [`ConnectionLimiter`] bounds their number. [`framing`] has the format of gRPC messages, and [`MessageDecoder`] and
-//! [`GzipBody`] handle compressed ones.
+//! [`GzipBody`] handle compressed ones. [`PagePolicy`] keeps out the web pages of other sites.
 
 mod call;
 mod compression;
@@ -22,6 +22,7 @@ mod request_body;
 mod rewind;
 mod serve;
 mod wakeups;
+mod web_pages;
 
 pub use compression::{DecodeError, GzipBody, MessageDecoder, set_gzip_encoding, strip_gzip_encoding};
 pub use connection_state::{ActiveCall, ConnectionState};
@@ -32,6 +33,7 @@ pub use paced_body::PacedBody;
 pub use request_body::{Cancelled, IncomingBody};
 pub use rewind::{Protocol, Rewind};
 pub use serve::{CallParts, ConnectionOptions, ResponseBody, ResponseKind, Service, serve};
+pub use web_pages::{PagePolicy, remove_browser_headers};
 
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ mod log_level;
 mod origin;
 pub mod v2;
 
-pub use origin::{Origins, refuse_without_host};
+pub use origin::{page_policy, refuse_without_host};
 
 use std::future::Future;
 use std::pin::Pin;
@@ -34,7 +34,7 @@ use access::table;
 use activity::Recorder;
 use config::Config;
 use grpc::leader::UnreachableLeader;
-use httpserver::ConnectionState;
+use httpserver::{ConnectionState, PagePolicy};
 use member::failure::Failure;
 use member::handle::on_reader_thread;
 use telemetry::metrics::{self, Metrics};
@@ -154,7 +154,7 @@ struct Context {
     listener: Listener,
     status: Arc<dyn Status>,
     metrics: Arc<Metrics>,
-    origins: origin::Origins,
+    pages: PagePolicy,
     hosts: origin::Hosts,
     apis: Apis,
 }
@@ -178,19 +178,14 @@ pub struct Apis {
 
 /// The router for client URLs.
 pub fn client_router(status: Arc<dyn Status>, metrics: Arc<Metrics>, config: &Config, apis: Apis) -> Router {
-    let (origins, hosts) = (origin::Origins::new(&config.cors), origin::Hosts::new(&config.host_whitelist));
-    router(Context { listener: Listener::Client, status, metrics, origins, hosts, apis })
+    let (pages, hosts) = (page_policy(config), origin::Hosts::new(&config.host_whitelist));
+    router(Context { listener: Listener::Client, status, metrics, pages, hosts, apis })
 }
 
-/// The router for metrics URLs, without CORS and host checks.
-pub fn metrics_router(status: Arc<dyn Status>, metrics: Arc<Metrics>) -> Router {
-    plain(Listener::Metrics, status, metrics)
-}
-
-fn plain(listener: Listener, status: Arc<dyn Status>, metrics: Arc<Metrics>) -> Router {
-    let any = ["*".to_owned()];
-    let (origins, hosts) = (origin::Origins::new(&any), origin::Hosts::new(&any));
-    router(Context { listener, status, metrics, origins, hosts, apis: Apis::default() })
+/// The router for metrics URLs, without CORS headers and `--host-whitelist`.
+pub fn metrics_router(status: Arc<dyn Status>, metrics: Arc<Metrics>, config: &Config) -> Router {
+    let (pages, hosts) = (page_policy(config), origin::Hosts::new(&[]));
+    router(Context { listener: Listener::Metrics, status, metrics, pages, hosts, apis: Apis::default() })
 }
 
 fn router(context: Context) -> Router {
@@ -198,16 +193,20 @@ fn router(context: Context) -> Router {
 }
 
 async fn serve(State(context): State<Arc<Context>>, request: Request) -> Response<Body> {
+    let refusal = context.hosts.refuse(&request).or_else(|| origin::refuse_page(&context.pages, &request));
     if context.listener != Listener::Client {
-        return route(&context, request.method(), request.uri(), request.headers()).await;
+        return match refusal {
+            Some(refusal) => refusal,
+            None => route(&context, request.method(), request.uri(), request.headers()).await,
+        };
     }
     let origin = request.headers().get(header::ORIGIN).cloned();
-    let mut response = match context.hosts.refuse(&request).or_else(|| context.origins.refuse(&request)) {
+    let mut response = match refusal {
         Some(refusal) => refusal,
         None if request.method() == Method::OPTIONS => Response::new(Body::empty()),
         None => serve_client_request(&context, request).await,
     };
-    context.origins.mark(&mut response, origin.as_ref());
+    context.pages.mark(response.headers_mut(), origin.as_ref());
     response
 }
 

@@ -94,7 +94,6 @@ fn health_reports_the_reason() {
     let (status, headers, body) = send(client(FakeStatus::default()), "GET", "/health", &[]);
     assert_eq!((status, body.as_str()), (200, "{\"health\":\"true\",\"reason\":\"\"}"));
     assert_eq!(headers.get("content-type"), Some("text/plain; charset=utf-8"));
-    assert_eq!(headers.get("access-control-allow-origin"), Some("*"));
     let unhealthy = |status: FakeStatus| get(status, "/health");
     let no_space = || FakeStatus { alarms: vec![Alarm::NoSpace], ..FakeStatus::default() };
     let expected = (503, "{\"health\":\"false\",\"reason\":\"ALARM NOSPACE\"}\n".to_owned());
@@ -187,15 +186,20 @@ fn version_and_metrics_have_their_content_types() {
 #[test]
 fn metrics_listeners_serve_only_health_and_metrics() {
     let metrics = Arc::new(Metrics::new(false));
-    let status_of = |router: fn(Arc<dyn Status>, Arc<Metrics>) -> Router, method: &str, path: &str| {
-        let (status, headers, _) = send(router(Arc::new(FakeStatus::default()), metrics.clone()), method, path, &[]);
+    let status_of = |method: &str, path: &str| {
+        let (status, headers, _) = send(
+            metrics_router(Arc::new(FakeStatus::default()), metrics.clone(), &config(&["--cors=*"])),
+            method,
+            path,
+            &[],
+        );
         assert_eq!(headers.get("access-control-allow-origin"), None);
         status
     };
     for (path, on_metrics) in [("/health", 200), ("/livez", 200), ("/metrics", 200), ("/version", 404), ("/x", 404)] {
-        assert_eq!(status_of(metrics_router, "GET", path), on_metrics, "{path}");
+        assert_eq!(status_of("GET", path), on_metrics, "{path}");
     }
-    assert_eq!(status_of(metrics_router, "OPTIONS", "/health"), 405);
+    assert_eq!(status_of("OPTIONS", "/health"), 405);
 }
 
 #[test]
@@ -209,7 +213,7 @@ fn unlisted_hosts_are_refused_and_listed_origins_get_cors_headers() {
     assert_eq!((status, headers.get("access-control-allow-origin")), (200, Some("http://a.example:80")));
     assert_eq!(headers.get("access-control-allow-methods"), Some("POST, GET, OPTIONS, PUT, DELETE"));
     let (status, headers, _) = origin("http://b.example:80", "10.0.0.1");
-    assert_eq!((status, headers.get("access-control-allow-origin")), (200, None));
+    assert_eq!((status, headers.get("access-control-allow-origin")), (403, None));
     let (status, _, body) = origin("http://a.example:80", "evil.example:2379");
     assert_eq!(status, 421);
     assert!(body.contains("--host-whitelist") && body.contains("evil.example"), "{body}");
@@ -218,25 +222,26 @@ fn unlisted_hosts_are_refused_and_listed_origins_get_cors_headers() {
 
 /// Browsers let any page submit forms and open WebSockets to any host; they only hide the response.
 #[test]
-fn pages_of_other_origins_can_neither_write_nor_open_websockets() {
+fn pages_of_other_origins_are_refused() {
     let send = |args: &[&str], method: &str, headers: &[(&str, &str)]| {
         let metrics = Arc::new(Metrics::new(false));
         let router = client_router(Arc::new(FakeStatus::default()), metrics, &config(args), Apis::default());
         send(router, method, "/", headers).0
     };
-    let (listed, any): ([&str; 1], [&str; 0]) = (["--cors=http://a.example:80"], []);
+    let listed = ["--cors=http://a.example:80"];
     let (evil, host) = (("origin", "http://evil.example"), ("host", "localhost:2379"));
     assert_eq!(send(&listed, "POST", &[evil, host]), 403);
     assert_eq!(send(&listed, "POST", &[("origin", "null"), host]), 403);
     assert_eq!(send(&listed, "GET", &[evil, host, ("upgrade", "websocket")]), 403);
-    assert_eq!(send(&listed, "OPTIONS", &[evil, host]), 200);
+    assert_eq!(send(&listed, "OPTIONS", &[evil, host]), 403);
     for passes in
         [&[host][..], &[("origin", "http://a.example:80"), host], &[("origin", "http://localhost:2379"), host]]
     {
         assert_eq!(send(&listed, "POST", passes), 404, "{passes:?}");
     }
-    assert_eq!(send(&listed, "GET", &[evil, host]), 404);
-    assert_eq!(send(&any, "POST", &[evil, host]), 404, "every origin is allowed");
+    assert_eq!(send(&listed, "GET", &[evil, host]), 403);
+    assert_eq!(send(&["--cors="], "POST", &[evil, host]), 403, "an empty list allows no origin");
+    assert_eq!(send(&["--cors=*"], "POST", &[evil, host]), 404);
 }
 
 #[test]

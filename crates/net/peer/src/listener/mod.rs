@@ -16,6 +16,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Weak};
 
 use http::{Method, Request, StatusCode};
+use httpserver::PagePolicy;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -72,9 +73,16 @@ pub(crate) async fn serve(shared: Arc<TransportContext>, socket: Accepted, secur
     let read_timeout = shared.config.dialing.read_timeout;
     let task = Arc::new(SharedTask::new());
     let context = RequestContext { shared, address: address.clone(), connection: Arc::downgrade(&task) };
+    let pages = PagePolicy::for_peers();
     let service = service_fn(move |request| {
         let context = context.clone();
-        async move { Ok::<_, Infallible>(route(context, request).await) }
+        let refusal = pages.refusal(&request, secured);
+        async move {
+            Ok::<_, Infallible>(match refusal {
+                Some(text) => response::text(StatusCode::FORBIDDEN, &text),
+                None => route(context, request).await,
+            })
+        }
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())

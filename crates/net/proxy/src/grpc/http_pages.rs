@@ -104,7 +104,7 @@ async fn health(client: &Client, namespace: &Namespace) -> Response<Body> {
     }
 }
 
-fn page(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
+pub(super) fn page(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     let mut page = Response::new(Body::new(Full::new(text.into())));
     *page.status_mut() = status;
     let kind = header::HeaderValue::from_static("text/plain; charset=utf-8");

@@ -140,13 +140,13 @@ async fn connection(
     if matches!(&stream, Stream::Tcp(stream) if stream.set_nodelay(true).is_err()) {
         return;
     }
-    let Some(acceptor) = acceptor else { return http(stream, peer, proxy, options, stop).await };
+    let Some(acceptor) = acceptor else { return http(stream, false, peer, proxy, options, stop).await };
     let meter = tls::HandshakeMeter::default();
     let handshake = acceptor.accept_metered(stream, remote.map(|remote| remote.ip()), &meter);
     // The ledger reports a lack of memory.
     let Ok(accepted) = peer.account.charge_handshake(|| meter.held_bytes(), handshake).await else { return };
     match accepted {
-        Ok(secured) => http(secured.stream, peer, proxy, options, stop).await,
+        Ok(secured) => http(secured.stream, true, peer, proxy, options, stop).await,
         Err(rejected) if rejected.quiet => {}
         Err(rejected) => {
             let remote = remote.map(|remote| remote.to_string()).unwrap_or_default();
@@ -162,6 +162,7 @@ async fn connection(
 
 async fn http<S>(
     stream: S,
+    is_secured: bool,
     peer: Arc<ConnectionState>,
     proxy: Arc<Proxy>,
     options: ConnectionOptions,
@@ -176,10 +177,12 @@ async fn http<S>(
     };
     let ended = match detected {
         Ok(Ok((Protocol::Http2, stream))) => {
-            http2(stream, &peer, proxy, options, stop).await.map_err(|e| e.to_string())
+            http2(stream, is_secured, &peer, proxy, options, stop).await.map_err(|e| e.to_string())
         }
         Ok(Ok((Protocol::Other, stream))) => {
-            http1(MonitoredStream::new(stream, peer.clone()), peer, proxy, stop).await.map_err(|e| e.to_string())
+            http1(MonitoredStream::new(stream, peer.clone()), is_secured, peer, proxy, stop)
+                .await
+                .map_err(|e| e.to_string())
         }
         Ok(Err(error)) => Err(error.to_string()),
         Err(_elapsed) => Ok(()),
@@ -191,6 +194,7 @@ async fn http<S>(
 
 async fn http2<S>(
     stream: S,
+    is_secured: bool,
     peer: &Arc<ConnectionState>,
     proxy: Arc<Proxy>,
     options: ConnectionOptions,
@@ -200,13 +204,14 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let stop = async { drop(stop.wait_for(|stop| *stop).await) };
-    httpserver::serve(stream, options, peer, stop, Http2Service { proxy, peer: peer.clone() }).await
+    httpserver::serve(stream, options, peer, stop, Http2Service { proxy, peer: peer.clone(), is_secured }).await
 }
 
 /// Serves the calls of an HTTP/2 connection.
 struct Http2Service {
     proxy: Arc<Proxy>,
     peer: Arc<ConnectionState>,
+    is_secured: bool,
 }
 
 impl Service for Http2Service {
@@ -222,11 +227,11 @@ impl Service for Http2Service {
         if let Some(authority) = authority {
             request.headers_mut().entry(HOST).or_insert(authority);
         }
-        let proxy = self.proxy.clone();
+        let (proxy, is_secured) = (self.proxy.clone(), self.is_secured);
         let account = self.peer.account.clone();
         let call = self.peer.start_call();
         let response = async move {
-            Ok(proxy.handle(request.map(canceled), &account).await.map(|body| PacedBody::new(body, call)))
+            Ok(proxy.handle(request.map(canceled), &account, is_secured).await.map(|body| PacedBody::new(body, call)))
         };
         CallParts { response: Box::pin(response), deadline: None, guard: self.peer.start_call() }
     }
@@ -242,6 +247,7 @@ where
 
 async fn http1<S>(
     stream: S,
+    is_secured: bool,
     peer: Arc<ConnectionState>,
     proxy: Arc<Proxy>,
     mut stop: watch::Receiver<bool>,
@@ -257,7 +263,9 @@ where
         let account = peer.account.clone();
         let request = request.map(canceled);
         async move {
-            Ok::<_, Infallible>(proxy.handle(request, &account).await.map(|body| PacedBody::new(body, active_call)))
+            Ok::<_, Infallible>(
+                proxy.handle(request, &account, is_secured).await.map(|body| PacedBody::new(body, active_call)),
+            )
         }
     });
     let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));

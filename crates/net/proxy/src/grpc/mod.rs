@@ -145,6 +145,10 @@ async fn run(
             process_metrics: options.process_metrics,
             profiles: options.profiles,
         },
+        web_pages: httpserver::PagePolicy::closed(
+            [options.advertise_client_url.as_str()],
+            "The gRPC proxy has no --cors. To look at it, use its IP address or the name in --advertise-client-url.",
+        ),
         upstream: upstream.clone(),
         namespace,
         metrics,

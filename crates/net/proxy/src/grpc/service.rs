@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
-use http::{HeaderMap, HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use httpserver::PagePolicy;
 use httpserver::framing::{Prefix, length_prefixed};
 use memory_budget::{Account, CallerId, Charge, Ledger, SMALL_BYTES};
 use prost::Message;
@@ -19,7 +20,7 @@ use tonic::{Code, Status};
 
 use super::call::{Call, Caller, PIECE_BYTES, deadline, malformed_request, malformed_response, with_deadline};
 use super::compression::{compress_response, decompress_request};
-use super::http_pages::HttpPages;
+use super::http_pages::{self, HttpPages};
 use super::keep_alive::KeepAliveStreams;
 use super::latest_header::LatestHeader;
 use super::leasing::Leasing;
@@ -45,15 +46,27 @@ pub struct Proxy {
     pub keep_alives: KeepAliveStreams,
     pub proxy_members: Arc<ProxyMembers>,
     pub http_pages: HttpPages,
+    pub web_pages: PagePolicy,
     pub metrics: Arc<Metrics>,
     pub send_bytes_max: usize,
     pub ledger: Arc<Ledger>,
 }
 
 impl Proxy {
-    pub async fn handle(self: Arc<Self>, request: Request<Body>, account: &Account) -> Response<Body> {
+    pub async fn handle(
+        self: Arc<Self>,
+        request: Request<Body>,
+        account: &Account,
+        is_secured: bool,
+    ) -> Response<Body> {
         let kind = request.headers().get(http::header::CONTENT_TYPE);
-        if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        // Browsers speak HTTP/2 only over TLS. There a page can't send this content type without asking first.
+        let may_be_from_page = !is_grpc || request.version() != Version::HTTP_2;
+        if may_be_from_page && let Some(text) = self.web_pages.refusal(&request, is_secured) {
+            return http_pages::page(StatusCode::FORBIDDEN, text + "\n");
+        }
+        if !is_grpc {
             return self.http_pages.handle(request).await;
         }
         let Some(method) = Method::of_path(request.uri().path()) else {

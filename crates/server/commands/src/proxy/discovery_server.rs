@@ -13,7 +13,7 @@ use v2client::{DiscoveryService, ResponseBody};
 use config::Url;
 use runtime::exit::Signals;
 use runtime::service_manager;
-use serve::clients::http1::{self, Http1Service};
+use serve::clients::http1::{self, Http1Service, PagePolicy};
 use serve::clients::listen::ListenerTls;
 use serve::{ConfigError, Ended, ServeError};
 use sockets::listen;
@@ -53,15 +53,24 @@ async fn run(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
     let endpoints: Vec<String> = options.endpoints.iter().map(ToString::to_string).collect();
     let advertised = options.advertise_url.clone();
     let secured = options.listen.is_tls();
-    let registry = DiscoveryService::new(&endpoints, connector, advertised, secured, options.token_ttl);
+    let service = DiscoveryService::new(&endpoints, connector, advertised, secured, options.token_ttl);
+    let pages = PagePolicy::closed(
+        options.advertise_url.as_deref(),
+        "The discovery service has no --cors. To look at it, use its IP address or the name in --advertise-url.",
+    );
     let connections = listen::connections_max().map_err(ConfigError::FileLimit)?;
     let listener = listen::bind(&options.listen, false)?.listen()?;
     let [version, commit] = lines::build_fields();
     let fields = [("address", options.listen.to_string().into()), ("endpoints", endpoints.into()), version, commit];
     logging::info("serving discovery tokens", &fields);
     let (stop, stopping) = watch::channel(false);
-    let accepting =
-        tokio::spawn(http1::accept(listener, listener_tls, Arc::new(Registry(registry)), connections, stopping));
+    let accepting = tokio::spawn(http1::accept(
+        listener,
+        listener_tls,
+        Arc::new(Registry { service, pages }),
+        connections,
+        stopping,
+    ));
     service_manager::ready();
     let signal = signals.caught().await;
     logging::info("received signal; shutting down", &[("signal", signal.name().into())]);
@@ -71,10 +80,17 @@ async fn run(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
     Ok(Ended::By(signal))
 }
 
-struct Registry(DiscoveryService);
+struct Registry {
+    service: DiscoveryService,
+    pages: PagePolicy,
+}
 
 impl Http1Service for Registry {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, remote: Option<IpAddr>) -> Response<ResponseBody> {
-        self.0.handle(request, remote).await
+        self.service.handle(request, remote).await
     }
 }

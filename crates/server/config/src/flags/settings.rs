@@ -150,10 +150,10 @@ fn empty(kind: SettingType) -> Value {
     }
 }
 
-/// Parses `*` or a list of URLs. An empty string means `*`.
+/// Parses `*` or a list of URLs.
 fn origins(word: &str) -> Result<Vec<String>, ValueError> {
     if word.is_empty() || word == "*" {
-        return Ok(vec!["*".into()]);
+        return Ok(unique(word));
     }
     Ok(Url::parse_list(word).map_err(ValueError::Url)?.iter().map(ToString::to_string).collect())
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use telemetry::logging;
 use tokio::sync::{Semaphore, watch};
@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 use v2client::ResponseBody;
 
 use super::listen::{self, Admitted, Listener, ListenerTls};
-use httpserver::{ConnectionState, MonitoredStream};
+pub use httpserver::PagePolicy;
+use httpserver::{ConnectionState, MonitoredStream, remove_browser_headers};
 use memory_budget::{Account, CallerId, Ledger, Loss};
 use netio::Accepted;
 use sockets::listen::Listening;
@@ -28,6 +29,9 @@ const HANDSHAKES_BUDGET_BYTES: u64 = 32 << 20;
 
 /// Answers the requests of a listener.
 pub trait Http1Service: Send + Sync + 'static {
+    /// The web pages whose requests reach [`Http1Service::handle`].
+    fn pages(&self) -> &PagePolicy;
+
     /// Answers a request; `remote` is `None` for a Unix socket.
     fn handle(
         &self,
@@ -93,11 +97,11 @@ async fn connection<S: Http1Service>(
         () = listen::stopped(&mut stop) => return,
     };
     // The ledger reports a lack of memory.
-    let Ok(Some(Admitted { stream, .. })) = admitted else { return };
+    let Ok(Some(Admitted { stream, secured, .. })) = admitted else { return };
     let remote = remote.map(|remote| remote.ip());
     let answer = |request| {
         let service = service.clone();
-        async move { Ok::<_, Infallible>(service.handle(request, remote).await) }
+        async move { Ok::<_, Infallible>(respond(service.as_ref(), request, remote, secured).await) }
     };
     let mut builder = http1::Builder::new();
     builder.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(listen::HEAD_TIMEOUT);
@@ -113,4 +117,20 @@ async fn connection<S: Http1Service>(
     if let Err(failure) = outcome {
         logging::debug("connection ended", &[("error", failure.to_string().into())]);
     }
+}
+
+async fn respond(
+    service: &impl Http1Service,
+    mut request: Request<Incoming>,
+    remote: Option<IpAddr>,
+    is_secured: bool,
+) -> Response<ResponseBody> {
+    if let Some(text) = service.pages().refusal(&request, is_secured) {
+        return v2client::response(StatusCode::FORBIDDEN, "text/plain; charset=utf-8", text + "\n");
+    }
+    let origin = request.headers().get(hyper::header::ORIGIN).cloned();
+    remove_browser_headers(request.headers_mut());
+    let mut response = service.handle(request, remote).await;
+    service.pages().mark(response.headers_mut(), origin.as_ref());
+    response
 }

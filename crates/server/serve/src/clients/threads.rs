@@ -180,7 +180,7 @@ impl HttpServices {
             console: Routes::without_grpc(console::router(self.console.as_ref(), &services, handle, &self.doctor)),
             client: Routes::new(services, web::client_router(status(), metrics(), &self.config, apis.clone())),
             http: Routes::without_grpc(web::client_router(status(), metrics(), &self.config, apis)),
-            metrics: Routes::without_grpc(web::metrics_router(status(), metrics())),
+            metrics: Routes::without_grpc(web::metrics_router(status(), metrics(), &self.config)),
             active_calls: handle.active_calls.clone(),
         }
     }

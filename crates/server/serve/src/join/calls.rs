@@ -1,7 +1,7 @@
 //! Records which members call the peer URLs of a member that does not run yet.
 
 use super::waiting::text_response;
-use crate::clients::http1::{self, Http1Service};
+use crate::clients::http1::{self, Http1Service, PagePolicy};
 use crate::{ConfigError, OpenListener, ServeError};
 use datadir::joining::{CALL_WINDOW, PeerCall};
 use http::{Request, Response, StatusCode};
@@ -23,6 +23,7 @@ pub struct PeerCalls {
     last: Mutex<BTreeMap<PeerCall, LastCall>>,
     /// Never set. The listeners close with their runtime.
     stop: watch::Sender<bool>,
+    pages: PagePolicy,
 }
 
 struct LastCall {
@@ -34,8 +35,12 @@ struct LastCall {
 impl PeerCalls {
     /// Listens for as long as the current runtime exists.
     pub fn listen(listeners: Vec<OpenListener>) -> Result<Arc<PeerCalls>, ServeError> {
-        let calls =
-            Arc::new(PeerCalls { since: Instant::now(), last: Mutex::default(), stop: watch::Sender::default() });
+        let calls = Arc::new(PeerCalls {
+            since: Instant::now(),
+            last: Mutex::default(),
+            stop: watch::Sender::default(),
+            pages: PagePolicy::for_peers(),
+        });
         let permits = sockets::listen::connections_max().map_err(ConfigError::FileLimit)?;
         for OpenListener { tls, bound, .. } in listeners {
             tokio::spawn(http1::accept(bound.listen()?, tls, calls.clone(), permits.clone(), calls.stop.subscribe()));
@@ -64,6 +69,10 @@ impl PeerCalls {
 }
 
 impl Http1Service for PeerCalls {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
         if let Some(StreamRequest { cluster_id, from, to, urls }) = StreamRequest::read(request.headers()) {
             let mut last = self.last();

@@ -81,6 +81,7 @@ impl Join {
         let waiting = Arc::new(Waiting {
             offer,
             reason: watch::Sender::new("it asks the addresses of --join for the first time".to_owned()),
+            pages: web::page_policy(config),
         });
         runtime::block_on(async {
             let _answering = waiting::answer(listeners, &waiting)?;

@@ -1,7 +1,7 @@
 //! The responses of a member that does not run yet. Its client and metrics URLs say why it is not ready, and serve its
 //! offer to join.
 
-use crate::clients::http1::{self, Http1Service};
+use crate::clients::http1::{self, Http1Service, PagePolicy};
 use crate::{ConfigError, OpenListener, ServeError};
 use datadir::joining::Offer;
 use http::{Request, Response, StatusCode};
@@ -17,9 +17,14 @@ pub const OFFER_PATH: &str = "/quorate/join";
 pub struct Waiting {
     pub offer: watch::Sender<Offer>,
     pub reason: watch::Sender<String>,
+    pub pages: PagePolicy,
 }
 
 impl Http1Service for Waiting {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
         let reason = format!("waiting to join: {}", *self.reason.borrow());
         match request.uri().path() {
@@ -31,9 +36,15 @@ impl Http1Service for Waiting {
 }
 
 /// A member that can't start until it has repaired its data directory.
-pub struct Repairing;
+pub struct Repairing {
+    pub pages: PagePolicy,
+}
 
 impl Http1Service for Repairing {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
         unready(request.uri().path(), "repairing the data directory".to_owned())
     }

@@ -29,7 +29,7 @@ pub(super) fn before_start(config: &Config, prepared: &Prepared, damage: BootErr
     let join = prepared.join.as_ref().filter(|_| !damage.is_database_damage());
     let (clients, peers) = Listeners::bind(config, &prepared.security)?.for_waiting(&prepared.security);
     let outcome = runtime::block_on(async {
-        let _answering = waiting::answer(clients, &Arc::new(waiting::Repairing))?;
+        let _answering = waiting::answer(clients, &Arc::new(waiting::Repairing { pages: web::page_policy(config) }))?;
         let calls = PeerCalls::listen(peers)?;
         let callers = || calls.urls_of_callers();
         Ok::<_, ServeError>(match join {

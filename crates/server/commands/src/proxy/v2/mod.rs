@@ -48,7 +48,7 @@ async fn run(config: &Config) -> Result<Ended, ServeError> {
     let clients = serve::bind_all(Listener::Http, &urls, security.clients.as_ref(), config)?;
     let metrics = serve::bind_all(Listener::Metrics, &config.listen_metrics_urls, security.metrics.as_ref(), config)?;
     let client_service = Arc::new(ProxyService::new(config, proxy.clone()));
-    let metrics_service = Arc::new(ProxyStats(proxy.clone()));
+    let metrics_service = Arc::new(ProxyStats { proxy: proxy.clone(), pages: web::page_policy(config) });
     let mut signals = Signals::listen()?;
     let (stop, stopping) = watch::channel(false);
     let mut listeners = JoinSet::new();

@@ -3,28 +3,27 @@
 use std::net::IpAddr;
 
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{ALLOW, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
 use v2client::{ResponseBody, ReverseProxy};
 
 use config::{Config, ProxyMode};
-use serve::clients::http1::Http1Service;
+use serve::clients::http1::{Http1Service, PagePolicy};
 use telemetry::metrics;
-use web::Origins;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// The service on client listeners.
 pub struct ProxyService {
     proxy: ReverseProxy,
-    origins: Origins,
+    pages: PagePolicy,
     reads_only: bool,
 }
 
 impl ProxyService {
     pub fn new(config: &Config, proxy: ReverseProxy) -> ProxyService {
         let reads_only = config.proxy.mode == ProxyMode::ReadOnly;
-        ProxyService { proxy, origins: Origins::new(&config.cors), reads_only }
+        ProxyService { proxy, pages: web::page_policy(config), reads_only }
     }
 
     fn endpoints(&self, method: &Method) -> Response<ResponseBody> {
@@ -40,6 +39,10 @@ impl ProxyService {
 }
 
 impl Http1Service for ProxyService {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, remote: Option<IpAddr>) -> Response<ResponseBody> {
         if request.uri().path() == "/metrics" {
             return metrics_page(&self.proxy);
@@ -47,24 +50,28 @@ impl Http1Service for ProxyService {
         if self.reads_only && request.method() != Method::GET {
             return v2client::response(StatusCode::NOT_IMPLEMENTED, "", String::new());
         }
-        let origin = request.headers().get(ORIGIN).cloned();
-        let mut response = match request.uri().path() {
+        match request.uri().path() {
             _ if request.method() == Method::OPTIONS => v2client::response(StatusCode::OK, "", String::new()),
             "/v2/config/local/proxy" => self.endpoints(request.method()),
             _ => self.proxy.forward(request, remote).await,
-        };
-        self.origins.mark(&mut response, origin.as_ref());
-        response
+        }
     }
 }
 
 /// The service on metrics listeners.
-pub struct ProxyStats(pub ReverseProxy);
+pub struct ProxyStats {
+    pub proxy: ReverseProxy,
+    pub pages: PagePolicy,
+}
 
 impl Http1Service for ProxyStats {
+    fn pages(&self) -> &PagePolicy {
+        &self.pages
+    }
+
     async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
         match request.uri().path() {
-            "/metrics" => metrics_page(&self.0),
+            "/metrics" => metrics_page(&self.proxy),
             _ => v2client::response(StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned()),
         }
     }
