@@ -79,7 +79,7 @@ fn post(server: &Server, path: &str, body: &str) -> (u16, String) {
 #[tokio::test]
 async fn a_report_has_keys_bytes_writes_and_watchers() {
     let scratch = TempDir::new("usage");
-    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let server = Server::start(&scratch.path().join("m1.etcd"), &["--metrics-prefixes=always"]).await;
     let mut kv = server.kv().await;
     for (key, len) in [("/a/x/1", 94), ("/a/x/2", 94), ("/a/y/1", 4), ("/a/z", 1), ("/b/1", 996), ("top", 7)] {
         put(&mut kv, key, vec![0; len]).await.expect("put");
@@ -124,7 +124,7 @@ async fn a_report_has_keys_bytes_writes_and_watchers() {
 async fn a_quota_refuses_every_kind_of_write_that_grows() {
     let scratch = TempDir::new("usage-quota");
     let data = scratch.path().join("m1.etcd");
-    let server = Server::start(&data, &[]).await;
+    let server = Server::start(&data, &["--metrics-prefixes=always"]).await;
     let mut kv = server.kv().await;
     set_quota(&server, "q/", r#"{"keys": 2, "bytes": 100}"#).await;
     put(&mut kv, "q/a", vec![0; 47]).await.expect("put");
@@ -189,12 +189,17 @@ async fn concurrent_writes_fill_a_quota_exactly() {
 }
 
 #[tokio::test]
-async fn prefixes_are_shown_only_to_those_who_may_read_them() {
+async fn prefixes_are_shown_only_as_the_flag_and_the_permissions_allow() {
     let scratch = TempDir::new("usage-auth");
     let data = scratch.path().join("m1.etcd");
     let server = Server::start(&data, &[]).await;
     put(&mut server.kv().await, "secret/1", vec![]).await.expect("put");
     set_quota(&server, "secret/", r#"{"keys": 1}"#).await;
+    shows(&server, &["quorate_prefix_quota_fullest_ratio 1"]).await;
+    assert!(!metrics(&server).contains("secret"), "no prefix is named by default");
+
+    server.stop();
+    let server = Server::start(&data, &["--metrics-prefixes=auto"]).await;
     let series = r#"quorate_prefix_keys{depth="1",prefix="secret/"} 1"#;
     shows(&server, &[series]).await;
     let root = auth::enable(&server).await;

@@ -10,7 +10,7 @@ pub struct Call {
 }
 
 /// The clients that may use a path of plain HTTP. Except for the gateway, none of these paths shows keys, values or
-/// user names. `/metrics` names prefixes of keys only to those who can read the keys, or with `--metrics-prefixes=always`.
+/// user names. `/metrics` names prefixes of keys only if `--metrics-prefixes` asks for that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
     /// Every client of a client listener.

@@ -18,8 +18,6 @@ pub enum ShowPrefixes {
     WithoutUsers,
 }
 
-/// By default, prefixes are shown only to those who could read the keys as well. A listener for metrics alone may be
-/// open to others.
 pub(super) fn config(settings: &Settings) -> PrefixMetricsConfig {
     let show = match settings.get(flags::METRICS_PREFIXES) {
         "always" => ShowPrefixes::Always,
