@@ -85,7 +85,8 @@ fn a_member_is_ready_beside_the_variables_of_a_wrapper() {
     let dir = TempDir::new("wrapper");
     let mut member = Etcd::new(dir.path(), "m1");
     let key = "-----BEGIN PRIVATE KEY-----\ns3cret".to_owned();
-    member.variables = vec![("ETCD_ENABLE_AUTH", "true".to_owned()), ("ETCD_CERT", key)];
+    member.variables =
+        vec![("ETCD_ENABLE_AUTH", "true".to_owned()), ("ETCD_CERT", key), ("ETCD_PW", "s3cret".to_owned())];
     member.start_alone(&[]);
     assert_eq!(member.ask("GET", "/readyz", "").0, 200);
     assert!(!member.log().contains("s3cret"));

@@ -86,6 +86,12 @@ fn a_flag_and_its_variable_together_are_fatal() {
 }
 
 #[test]
+fn the_value_of_an_unknown_variable_is_not_logged() {
+    let (_, _, err) = seen(&etcdctl(&["--command-timeout=1ms", "get", "k"], &[("ETCDCTL_PASWORD", "s3cret")]));
+    assert!(err.contains("\"ETCDCTL_PASWORD=(not shown)\"") && !err.contains("s3cret"), "{err}");
+}
+
+#[test]
 fn the_variable_or_the_command_selects_the_api() {
     let seen = |words: &[&str], api: &str| seen(&etcdctl(words, &[("ETCDCTL_API", api)]));
     assert_eq!(seen(&["version"], "4"), (Some(1), String::new(), "unsupported API version 4\n".into()));

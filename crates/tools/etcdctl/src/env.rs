@@ -55,7 +55,9 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
     }
     for (name, value) in left {
         if !(is_watch && (name == WATCH_KEY || name == WATCH_RANGE_END)) {
-            let fields = [("environment-variable", format!("{name}={value}").into())];
+            // It may be a password under a mistyped name.
+            let shown = if value.is_empty() { "" } else { "(not shown)" };
+            let fields = [("environment-variable", format!("{name}={shown}").into())];
             log::json("warn", "", "etcdctl/env.rs", "unrecognized environment variable", &fields);
         }
     }

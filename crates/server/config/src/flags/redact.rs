@@ -31,12 +31,9 @@ pub fn redacted_value(flag: &Row, value: &str) -> String {
     if flag.is_secret() { HIDDEN.to_owned() } else { without_users(value) }
 }
 
-/// Redacts a variable that belongs to no flag.
+/// Redacts a variable that is not used. Its name can't tell whether it has a secret, so the value is never shown.
 pub fn redacted_variable(name: &str, value: &str) -> String {
-    // For example, those that container images read before they start the server.
-    let may_name_secret = ["PASSWORD", "SECRET", "_KEY", "CERT", "_FILE"].iter().any(|part| name.contains(part));
-    let is_secret = (may_name_secret && !value.is_empty()) || value.contains("-----BEGIN");
-    format!("{name}={}", if is_secret { HIDDEN.to_owned() } else { without_users(value) })
+    format!("{name}={}", if value.is_empty() { "" } else { HIDDEN })
 }
 
 /// Removes users and passwords from the URLs in a text.
@@ -54,11 +51,6 @@ mod tests {
 
     fn shown<const N: usize>(args: [&str; N]) -> Vec<String> {
         redacted_args(args.map(str::to_owned))
-    }
-
-    #[test]
-    fn a_guessed_variable_for_a_key_is_not_shown() {
-        assert_eq!(redacted_variable("ETCD_ARCHIVE_KEY", "k"), "ETCD_ARCHIVE_KEY=(not shown)");
     }
 
     #[test]
@@ -90,6 +82,7 @@ mod tests {
         ];
         assert_eq!(shown(args), expected);
         assert_eq!(redacted_variable("ETCD_ROOT_PASSWORD", "a"), "ETCD_ROOT_PASSWORD=(not shown)");
-        assert_eq!(redacted_variable("ETCD_NOPE", "1"), "ETCD_NOPE=1");
+        assert_eq!(redacted_variable("ETCD_NOPE", "1"), "ETCD_NOPE=(not shown)");
+        assert_eq!(redacted_variable("ETCD_NOPE", ""), "ETCD_NOPE=");
     }
 }

@@ -27,7 +27,7 @@ fn invalid_variables_that_etcd_no_longer_knows_are_ignored() {
         let (notices, loaded) = load_args(&[], &[variable]);
         assert!(matches!(loaded, Ok(Loaded::Run(..))), "{variable:?}");
         let unknown = Notice::new(Severity::Warn, "unrecognized environment variable");
-        assert!(notices.contains(&unknown.with("environment-variable", &format!("{}={}", variable.0, variable.1))));
+        assert!(notices.contains(&unknown.with("environment-variable", &format!("{}=(not shown)", variable.0))));
         assert!(load_args(&["--compat-version=3.5"], &[variable]).1.is_err(), "{variable:?}");
     }
 }
@@ -145,7 +145,7 @@ fn unknown_variables_are_warned_about_and_invalid_ones_refused() {
     let warning = |value: &str| {
         Notice::new(Severity::Warn, "unrecognized environment variable").with("environment-variable", value)
     };
-    assert!(notices.contains(&warning("ETCD_NOPE=1")) && notices.contains(&warning("ETCD_WAL_DIR=")));
+    assert!(notices.contains(&warning("ETCD_NOPE=(not shown)")) && notices.contains(&warning("ETCD_WAL_DIR=")));
     let special = Notice::new(Severity::Warn, "cannot set special environment variable");
     assert!(notices.contains(&special.with("key", "ETCD_VERSION").with("value", "true")));
     let wrong = [("ETCD_HEARTBEAT_INTERVAL", "abc"), ("ETCD_ELECTION_TIMEOUT", "x")];
