@@ -3,7 +3,7 @@
 //! rustls implements the protocol. This crate loads certificates and decides which ones are accepted, by the rules of
 //! Go's library and of etcd, because users' certificates were made for those rules ([`verify`], [`check_host`]).
 //! [`Acceptor`] and [`Connector`] reload changed files without a restart. A handshake has a timeout, and a
-//! [`HandshakeMeter`] says how much memory it holds.
+//! [`HandshakeMeter`] says how much memory it holds. A revocation closes open connections ([`Revocable`]).
 //!
 //! This crate knows sockets only as streams. It does not know flags, HTTP or members.
 
@@ -11,6 +11,7 @@ mod certificate;
 mod error;
 mod files;
 mod handshake;
+mod revocation;
 mod settings;
 mod signature;
 mod verification;
@@ -26,6 +27,7 @@ pub use handshake::acceptor::{
 pub use handshake::connector::{ClientStream, Connector, HandshakeError, RefusedCertificate};
 pub use handshake::go_errors::error_text;
 pub use handshake::meter::{HandshakeMeter, Metered};
+pub use revocation::{REVOKED_CA, Revocable};
 pub use rustls::pki_types::CertificateDer;
 pub use settings::{ProtocolOptions, Settings, Version, full_suite_name};
 pub use signature::provider;

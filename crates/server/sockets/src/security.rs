@@ -199,7 +199,7 @@ fn peer_security(settings: &Settings) -> Result<(Option<Acceptor>, Connector), S
             Some(Acceptor::new(settings, Some(Arc::new(NameService))).map_err(SecurityError::Peers)?)
         }
     };
-    let connector = Connector::new(settings, &[]).map_err(SecurityError::Peers)?;
+    let connector = Connector::for_peers(settings).map_err(SecurityError::Peers)?;
     Ok((acceptor, connector))
 }
 

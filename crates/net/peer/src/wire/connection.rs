@@ -25,7 +25,7 @@ pub(super) async fn connect(url: &PeerUrl, dialing: &Dialing, write_timeout: Dur
         let plain = limit_unsent_time(opened.map_err(|error| error.cause)?, write_timeout)?;
         let stream: Box<dyn Duplex> = match (url.tls, &dialing.connector) {
             (false, _) => Box::new(plain),
-            (true, Some(connector)) => Box::new(connector.connect(url.host(), plain).await?),
+            (true, Some(connector)) => Box::new(connector.connect_revocable(url.host(), plain).await?),
             (true, None) => {
                 let reason = format!("{url}: TLS is not set up");
                 return Err(io::Error::new(io::ErrorKind::Unsupported, reason));

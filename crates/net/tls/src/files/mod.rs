@@ -145,21 +145,26 @@ fn is_key_of(leaf: &Certificate, key: &dyn SigningKey) -> bool {
 
 /// Loads all certificates of a file.
 pub fn read_certificates(path: &Path) -> Result<Vec<Certificate>, SetupError> {
-    parse_certificates(path).map(|(found, _)| found)
+    parse_certificates(path, &read_file(path)?).map(|(found, _)| found)
 }
 
-fn parse_certificates(path: &Path) -> Result<(Vec<Certificate>, Option<&'static str>), SetupError> {
-    let text = read_file(path)?;
-    let blocks = pem::blocks(&text);
+fn parse_certificates(path: &Path, text: &[u8]) -> Result<(Vec<Certificate>, Option<&'static str>), SetupError> {
+    let blocks = pem::blocks(text);
     let parsed: Result<Vec<Certificate>, _> = certificates(&blocks).iter().map(Certificate::parse).collect();
     let parsed = parsed.map_err(|error| SetupError(format!("{}: {error}", path.display())))?;
-    Ok((parsed, blocks.is_empty().then(|| describe_non_pem(&text))))
+    Ok((parsed, blocks.is_empty().then(|| describe_non_pem(text))))
 }
 
 /// Loads trusted certificates.
 pub(crate) fn load_roots(path: &Path) -> Result<Roots, SetupError> {
-    match parse_certificates(path)? {
-        (found, None) if !found.is_empty() => Ok(Roots::new(found)),
+    let text = read_file(path)?;
+    match parse_certificates(path, &text)? {
+        (found, None) if !found.is_empty() => {
+            let mut roots = Roots::new(found);
+            let name_in = |line: &str| Some(line.trim().strip_prefix(crate::REVOKED_CA)?.trim().to_owned());
+            roots.revoked_names = pem::decode_text(&text).lines().filter_map(name_in).collect();
+            Ok(roots)
+        }
         (_, None) => Err(SetupError(format!("{}: no certificate in the file", path.display()))),
         (_, Some(why)) => Err(SetupError(format!("{}: no certificate in the file, which {why}", path.display()))),
     }

@@ -63,7 +63,7 @@ fn parse_block(label: &str, body: &str) -> Option<Block> {
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, which some Windows shells write.
-fn decode_text(file: &[u8]) -> String {
+pub(super) fn decode_text(file: &[u8]) -> String {
     let order: fn([u8; 2]) -> u16 = match file {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,

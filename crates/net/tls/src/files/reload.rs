@@ -72,6 +72,10 @@ impl<T> Reloadable<T> {
         Reloadable { paths: Vec::new(), read: Box::new(read), current, fingerprints: Mutex::default() }
     }
 
+    pub fn has_files(&self) -> bool {
+        !self.paths.is_empty()
+    }
+
     pub fn get(&self) -> Arc<T> {
         match &self.current {
             Value::Loaded(current) => current.read().clone(),
@@ -91,7 +95,7 @@ fn fingerprints(paths: &[PathBuf]) -> Vec<Option<Fingerprint>> {
 }
 
 /// A value that can be reloaded.
-trait Reload: Send + Sync {
+pub(crate) trait Reload: Send + Sync {
     fn reload_if_changed(&self);
 }
 
@@ -132,10 +136,15 @@ impl Reloader {
 
     pub fn add<T: Send + Sync + 'static>(&mut self, part: Reloadable<T>) -> Arc<Reloadable<T>> {
         let part = Arc::new(part);
-        if !part.paths.is_empty() {
+        if part.has_files() {
             self.parts.push(part.clone());
         }
         part
+    }
+
+    /// Adds something that depends on the values which were added before.
+    pub fn add_follower(&mut self, follower: Arc<dyn Reload>) {
+        self.parts.push(follower);
     }
 
     /// Checks the files if a check is due. Only one caller waits for it; others continue with the present values.

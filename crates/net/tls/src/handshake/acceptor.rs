@@ -19,6 +19,7 @@ use crate::certificate::time::UnixTime;
 use crate::error::{CertError, SetupError};
 use crate::files::reload::{Reloadable, Reloader};
 use crate::files::{self, RevokedSerials};
+use crate::revocation::{OpenConnections, Revocable};
 use crate::settings::Settings;
 use crate::signature;
 use crate::verification::chain::{Purpose, Roots};
@@ -35,7 +36,7 @@ const ALPN_H2: &[u8] = b"h2";
 const ALPN_HTTP1: &[u8] = b"http/1.1";
 
 /// The server side of a TLS connection.
-pub type ServerStream<S> = tokio_rustls::server::TlsStream<Metered<S>>;
+pub type ServerStream<S> = tokio_rustls::server::TlsStream<Revocable<Metered<S>>>;
 
 /// A connection whose first byte can be read without consuming it.
 pub trait Peek {
@@ -96,6 +97,8 @@ struct AcceptorContext {
     without_p384: Configs,
     with_p384: Configs,
     verifier: Option<Arc<ClientVerifier>>,
+    /// `None` without a verifier.
+    open: Option<Arc<OpenConnections>>,
     identity: Arc<Reloadable<rustls::sign::CertifiedKey>>,
     reloader: Arc<Reloader>,
     handshakes: Option<HandshakeLimiter>,
@@ -114,9 +117,11 @@ impl Acceptor {
         let paths = vec![cert.clone(), key.clone()];
         let identity = reloader.add(Reloadable::new(paths, move || files::load_identity(&cert, &key))?);
         let verifier = match settings.requests_client_certs() {
-            true => Some(Arc::new(ClientVerifier { rules: client_rules(settings, &mut reloader)? })),
+            true => Some(Arc::new(ClientVerifier { rules: rules(settings, &mut reloader)? })),
             false => None,
         };
+        let open =
+            verifier.as_ref().map(|verifier| OpenConnections::new(&verifier.rules, Purpose::Client, &mut reloader));
         let configs = |has_p384: bool| -> Result<Configs, SetupError> {
             let mut provider = signature::provider();
             provider.cipher_suites = settings.protocol.cipher_suites()?;
@@ -142,6 +147,7 @@ impl Acceptor {
                 without_p384,
                 with_p384,
                 verifier,
+                open,
                 identity,
                 reloader: Arc::new(reloader),
                 handshakes: None,
@@ -262,8 +268,8 @@ impl Acceptor {
     }
 }
 
-/// The rules for client certificates.
-fn client_rules(settings: &Settings, reloader: &mut Reloader) -> Result<VerificationRules, SetupError> {
+/// The rules for the certificates of the other end.
+pub(super) fn rules(settings: &Settings, reloader: &mut Reloader) -> Result<VerificationRules, SetupError> {
     let revoked = match settings.crl.as_os_str().is_empty() {
         true => None,
         false => {
@@ -283,7 +289,7 @@ fn client_rules(settings: &Settings, reloader: &mut Reloader) -> Result<Verifica
 }
 
 /// The trusted authorities of the settings, or those of the system.
-pub(crate) fn roots(settings: &Settings, reloader: &mut Reloader) -> Result<Arc<Reloadable<Roots>>, SetupError> {
+fn roots(settings: &Settings, reloader: &mut Reloader) -> Result<Arc<Reloadable<Roots>>, SetupError> {
     let ca = settings.trusted_ca.clone();
     Ok(match ca.as_os_str().is_empty() {
         true => reloader.add(Reloadable::lazy(|| Arc::new(files::system_roots()))),
@@ -308,7 +314,8 @@ impl AcceptorContext {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), io);
+        let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), Revocable::new(io));
+        let open = self.open.as_ref().map(|open| (open, open.generation()));
         let start = start.await.map_err(|failure| failed(&failure))?;
         let hello = start.client_hello();
         *server_name = hello.server_name().unwrap_or_default().to_owned();
@@ -318,8 +325,12 @@ impl AcceptorContext {
             if prefers_p384(hello.named_groups().unwrap_or_default()) { &self.with_p384 } else { &self.without_p384 };
         let config = Arc::clone(if http1_only { &configs.http1 } else { &configs.http2 });
         let mut stream = start.into_stream(config).await.map_err(|failure| failed(&failure))?;
-        stream.get_mut().0.stop_counting();
+        stream.get_mut().0.get_mut().stop_counting();
         let certificate = self.check(&stream)?;
+        if let Some((open, began)) = open {
+            let (io, connection) = stream.get_mut();
+            open.add(io, connection.peer_certificates().unwrap_or_default().to_vec(), began, &self.reloader)?;
+        }
         Ok(TlsConnection { stream, certificate })
     }
 

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
@@ -12,15 +13,17 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use super::acceptor::roots;
+use super::acceptor::rules;
 use super::go_errors;
 use super::own_certificate::OwnCertificate;
 use crate::error::SetupError;
 use crate::files;
 use crate::files::reload::{Reloadable, Reloader};
+use crate::revocation::{OpenConnections, Revocable};
 use crate::settings::Settings;
 use crate::signature;
-use crate::verification::verifier::{HANDSHAKE_INFO, HandshakeInfo, ServerVerifier, VerificationRules};
+use crate::verification::chain::Purpose;
+use crate::verification::verifier::{HANDSHAKE_INFO, HandshakeInfo, ServerVerifier};
 
 /// The client side of a TLS connection.
 pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
@@ -73,6 +76,8 @@ pub struct Connector {
 struct ConnectorContext {
     connector: TlsConnector,
     reloader: Arc<Reloader>,
+    /// `None` if servers are not verified.
+    open: Option<Arc<OpenConnections>>,
     server_name: String,
     skip_verify: bool,
 }
@@ -86,17 +91,20 @@ impl fmt::Debug for Connector {
 impl Connector {
     /// Loads all files. `protocols` are offered by ALPN.
     pub fn new(settings: &Settings, protocols: &[&[u8]]) -> Result<Connector, SetupError> {
+        Connector::load(&Settings { crl: PathBuf::new(), ..settings.clone() }, protocols)
+    }
+
+    /// For servers whose own clients have the same certificates, as members do. The listener's revocation list applies
+    /// to them too. Otherwise a revoked member would stay in its cluster, through the connections that the others open.
+    pub fn for_peers(settings: &Settings) -> Result<Connector, SetupError> {
+        if settings.requests_client_certs() { Connector::load(settings, &[]) } else { Connector::new(settings, &[]) }
+    }
+
+    fn load(settings: &Settings, protocols: &[&[u8]]) -> Result<Connector, SetupError> {
         let mut reloader = Reloader::new();
         let skip_verify = settings.skip_verify || settings.self_signed;
-        let rules = match skip_verify {
-            true => None,
-            false => Some(VerificationRules {
-                roots: roots(settings, &mut reloader)?,
-                revoked: None,
-                allowed_cns: settings.allowed_cns.clone(),
-                allowed_hostnames: settings.allowed_hostnames.clone(),
-            }),
-        };
+        let rules = if skip_verify { None } else { Some(rules(settings, &mut reloader)?) };
+        let open = rules.as_ref().map(|rules| OpenConnections::new(rules, Purpose::Server, &mut reloader));
         let provider = rustls::crypto::CryptoProvider {
             cipher_suites: settings.protocol.cipher_suites()?,
             ..signature::provider()
@@ -125,7 +133,13 @@ impl Connector {
         let connector = TlsConnector::from(Arc::new(config));
         let server_name = settings.server_name.clone();
         Ok(Connector {
-            shared: Arc::new(ConnectorContext { connector, reloader: Arc::new(reloader), server_name, skip_verify }),
+            shared: Arc::new(ConnectorContext {
+                connector,
+                reloader: Arc::new(reloader),
+                open,
+                server_name,
+                skip_verify,
+            }),
         })
     }
 
@@ -157,6 +171,27 @@ impl Connector {
                 })
             })
             .await
+    }
+
+    /// Like [`Connector::connect`], for a connection that ends when the server's certificate is revoked.
+    pub async fn connect_revocable<S>(&self, host: &str, io: S) -> io::Result<ClientStream<Revocable<S>>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let open = self.shared.open.as_ref().map(|open| (open, open.generation()));
+        let mut stream = self.connect(host, Revocable::new(io)).await?;
+        if let Some((open, began)) = open {
+            let (io, connection) = stream.get_mut();
+            let chain = connection.peer_certificates().unwrap_or_default().to_vec();
+            open.add(io, chain, began, &self.shared.reloader).map_err(|refusal| {
+                let text = go_errors::cert_error_text(&refusal);
+                io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    HandshakeError { text, refused: Some(RefusedCertificate::Other) },
+                )
+            })?;
+        }
+        Ok(stream)
     }
 
     /// The name that the certificate must contain, and the name for the SNI extension.

@@ -31,6 +31,8 @@ pub struct Roots {
     all: Vec<Certificate>,
     /// Indexes into `all` by subject.
     by_subject: HashMap<Vec<u8>, Vec<usize>>,
+    /// The names in the file's lines that begin with [`crate::REVOKED_CA`].
+    pub(crate) revoked_names: Vec<String>,
 }
 
 impl Roots {

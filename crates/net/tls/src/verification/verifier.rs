@@ -38,6 +38,7 @@ fn record(change: impl FnOnce(&mut HandshakeInfo)) {
 }
 
 /// The rules for certificates of the other end.
+#[derive(Clone)]
 pub(crate) struct VerificationRules {
     pub roots: Arc<Reloadable<Roots>>,
     pub revoked: Option<Arc<Reloadable<Option<RevokedSerials>>>>,
@@ -65,7 +66,7 @@ impl VerificationRules {
     }
 
     /// Like in etcd, all presented certificates are checked, even if they are not part of the chain to an authority.
-    fn check_revoked(&self, chain: &[Certificate]) -> Result<(), CertError> {
+    pub fn check_revoked(&self, chain: &[Certificate]) -> Result<(), CertError> {
         let Some(revoked) = &self.revoked else { return Ok(()) };
         let list = revoked.get();
         let Some(revoked) = list.as_ref() else { return Err(CertError::NoRevocationList) };

@@ -85,7 +85,7 @@ pub fn renewed(directory: &Directory, context: &str) -> String {
 }
 
 /// For the round that the directory has just entered.
-pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String {
+pub fn round(directory: &Directory, skipped: &[String]) -> String {
     let unchecked = match skipped {
         [] => String::new(),
         _ => format!("Not checked: {}. Deliver again when they are back.\n", skipped.join(", ")),
@@ -101,15 +101,13 @@ pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String
             "Give each application its files, and restart those that read them only once",
         ),
         Round::DropOld => (
-            "Round 3 of 3: nobody trusts the old CAs any more.\n\
+            "Round 3 of 3: nobody trusts the old CAs any more, and members close the connections that still use them.\n\
              Applications were not checked. Go on only if all use their certificates of round 2.",
             "Give each application its ca.pem. It trusts the old CA until it reads that file",
         ),
         Round::None => {
             return format!(
-                "The CAs are replaced. Back up the directory again. Another run would begin a new replacement.\n{unchecked}\nOpen connections outlive the old CAs. To end those of one user:\n  \
-                 {} disconnect --cluster USER\nTo end all, also at the peer port, restart one member after the other.\n",
-                etcdctl(context)
+                "The CAs are replaced. Back up the directory again. Another run would begin a new replacement.\n{unchecked}"
             );
         }
     };

@@ -217,6 +217,7 @@ fn replace_ca(invocation: &Invocation) -> Result<(), Exit> {
             directory.enter(next)?;
             directory.update(Reissue::Invalid)?;
         }
-        Ok(advice::round(directory, skipped, &directory.register_context()))
+        directory.register_context();
+        Ok(advice::round(directory, skipped))
     })
 }

@@ -175,14 +175,15 @@ fn added_cas_and_names_outlast_a_replacement() {
     );
     let mut directory = Directory::open(&path, START).unwrap();
     directory.add_member(&Machine::parse("m3=10.0.0.3").unwrap()).unwrap();
-    for _round in 1..=3 {
+    for round in 1..=3 {
         directory.enter(directory.stage().next()).unwrap();
         directory.update(Reissue::Invalid).unwrap();
+        assert_eq!(read("members/m1/peer-ca.pem").contains(tls::REVOKED_CA), round == 3);
     }
     for member in ["m1", "m3"] {
         assert_eq!(
             read(&format!("members/{member}/client-ca.pem")),
-            read("operator/ca/client-2.pem") + &read("company.pem")
+            read("operator/ca/client-2.pem") + &read("company.pem") + "# Revoked CA: prod client CA 1\n"
         );
     }
     assert_eq!(Vec::from_iter(directory.missing_files(&directory.members[2])), ["jwt.key"]);

@@ -73,7 +73,8 @@ impl Directory {
             for (port, ca, bundle) in [(Port::Client, &client_ca, &client_bundle), (Port::Peer, &peer_ca, &peer_bundle)]
             {
                 let pair = Pair::new(&member.path, port.stem());
-                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle, &own)?;
+                let file = member.path.join(format!("{}-ca.pem", port.name()));
+                self.files.write(&file, self.trusted(&file, bundle, &own)? + &self.revocations(port), PUBLIC)?;
                 if self.keeps_foreign(&pair, &own, reissue) {
                     continue;
                 }
@@ -95,7 +96,8 @@ impl Directory {
             self.files.write(&member.path.join(CA_ROUNDS), format!("{}\n", self.stage().rounds()), PUBLIC)?;
         }
         for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.trust(&path.join("ca.pem"), &client_bundle, &own)?;
+            let file = path.join("ca.pem");
+            self.files.write(&file, self.trusted(&file, &client_bundle, &own)?, PUBLIC)?;
             let pair = Pair::new(path, "client");
             if !self.keeps_foreign(&pair, &own, reissue) {
                 self.certify(&client_ca, &pair, &Subject::User(user), reissue)?;
@@ -127,14 +129,20 @@ impl Directory {
         own
     }
 
-    /// Replaces the cluster's own CAs in a file, and keeps all others.
-    fn trust(&self, file: &Path, bundle: &str, own: &OwnCas) -> Result<(), Exit> {
+    /// The new text of a file of CAs. It replaces the cluster's own CAs, and keeps all others.
+    fn trusted(&self, file: &Path, bundle: &str, own: &OwnCas) -> Result<String, Exit> {
         let mut text = bundle.to_owned();
         for TrustedCa { name, pem, .. } in own.others_in(file)? {
             self.note(format!("{} goes on trusting the CA {name:?} until you remove it there", file.display()));
             text += &pem;
         }
-        self.files.write(file, &text, PUBLIC)
+        Ok(text)
+    }
+
+    /// The lines that make a member close the connections of the CAs which were dropped.
+    fn revocations(&self, port: Port) -> String {
+        let dropped = 1..*self.stage().trusted().start();
+        dropped.map(|generation| format!("{} {}\n", tls::REVOKED_CA, self.ca_name(port, generation))).collect()
     }
 
     pub(super) fn ca_name(&self, port: Port, generation: Generation) -> String {
