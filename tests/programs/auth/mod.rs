@@ -5,6 +5,7 @@ mod gateway;
 mod logins;
 mod permissions;
 pub mod raw;
+mod required;
 mod signed;
 mod v2;
 mod watches;

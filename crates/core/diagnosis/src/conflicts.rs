@@ -48,11 +48,11 @@ fn authentication_off(cluster: &Cluster<'_>) -> Option<Finding> {
         let names = cluster.names(wanting);
         critical("authentication-off", "Authentication is wanted, but off")
             .because(format!("--enable-auth or ETCD_ENABLE_AUTH is set on {names}."))
-            .so("Whoever reaches a member can read and change all keys. Members with that flag are not ready.")
+            .so("The clients of these members wait. Whoever reaches another one can read and change all keys.")
             .remedy(format!(
                 "A voter with that flag switches it on within seconds, if the cluster takes writes. Otherwise look for \
                  `failed to switch authentication on` in the log of {names}, and check --root-password-file. \
-                 Without that file, the variable is ignored and the member stays ready."
+                 Without that file, the member serves only its own machine: run `etcdctl auth enable` there."
             ))
     })
 }

@@ -11,6 +11,7 @@ mod key_rights;
 mod limit_keys;
 mod proposals;
 mod quotas;
+pub mod required;
 pub mod table;
 
 pub use auth::Login;

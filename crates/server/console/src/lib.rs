@@ -140,6 +140,11 @@ impl Console {
         if !is_api && !path.starts_with("/v3/") {
             return self.shared.files.serve(&request);
         }
+        let remote = web::peer_of(request.extensions()).remote;
+        // These endpoints read the member's state without a call that would wait.
+        if is_api && let Err(stopped) = access::required::authentication_on(&self.handle, remote).await {
+            return self.gateway.error(&member::failure::status(stopped));
+        }
         let response = if path == snapshot::PATH && request.method() == Method::GET {
             snapshot::download(self, request).await
         } else if let Some(refusal) = guard::refuse_call(&request, &self.shared.hosts) {

@@ -54,7 +54,8 @@ pub async fn facts_for(
         credentials.require(handle, Method::Diagnose.privilege()).await.map_err(status)?;
     }
     let mut facts = doctor.facts(age_max).await.ok_or_else(|| status(ClientError::Stopped))?;
-    if credentials.require(handle, Privilege::Admin).await.is_err() {
+    // Until authentication is on, everybody passes for root.
+    if handle.shared.auth.is_awaited() || credentials.require(handle, Privilege::Admin).await.is_err() {
         diagnosis::facts::remove_private(&mut facts);
     }
     Ok(facts)

@@ -151,6 +151,15 @@ impl Services {
 
     fn admit(self: &Arc<Self>, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
         match admission::admit_method(&self.handle, call.method(), request.headers()) {
+            Ok(()) if access::required::must_wait(&self.handle, call.peer().remote, call.method()) => {
+                let services = self.clone();
+                Box::pin(async move {
+                    match access::required::authentication_on(&services.handle, call.peer().remote).await {
+                        Ok(()) => services.admit(request, call).await,
+                        Err(stopped) => Ok(refused(member::failure::status(stopped), call)),
+                    }
+                })
+            }
             // When a leader stops, its clients arrive here during the election. A refusal would fail their calls and
             // end their watches permanently. Members that run etcd still believe in the old leader at that time.
             Ok(()) if admission::lacks_leader(&self.handle, request.headers()) => {

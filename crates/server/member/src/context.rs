@@ -172,12 +172,25 @@ pub struct Authentication {
     /// Verifies tokens, and knows whether authentication is on.
     pub guard: Arc<Guard>,
     pub passwords: Arc<Passwords>,
+    /// `--enable-auth` is set.
+    pub is_enabled_by_member: bool,
+    is_wanted: bool,
 }
 
 impl Authentication {
     pub(crate) fn start(config: &Config, tokens: TokenOptions, view: &StateView) -> io::Result<Authentication> {
         let guard = Arc::new(Guard::new(tokens, view)?);
-        Ok(Authentication { guard, passwords: Arc::new(Passwords::with_cost(bcrypt_cost(config.bcrypt_cost))?) })
+        Ok(Authentication {
+            guard,
+            passwords: Arc::new(Passwords::with_cost(bcrypt_cost(config.bcrypt_cost))?),
+            is_enabled_by_member: config.automation.enables_auth,
+            is_wanted: config.automation.wants_auth,
+        })
+    }
+
+    /// Whether `--enable-auth` or a lone `ETCD_ENABLE_AUTH` asks for authentication, and it is still off.
+    pub fn is_awaited(&self) -> bool {
+        self.is_wanted && !self.guard.is_enabled()
     }
 }
 

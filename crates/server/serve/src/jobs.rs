@@ -8,6 +8,7 @@ use member::handle::MemberHandle;
 use member::leader_jobs;
 use peer::Transport;
 use std::sync::Arc;
+use telemetry::logging;
 
 /// Starts the jobs that the configuration asks for. They run on the thread of the peer protocol, and end with it.
 pub fn start(config: &Config, handle: &MemberHandle, autopilot: &Arc<AutopilotDriver>, transport: &Transport) {
@@ -19,6 +20,10 @@ pub fn start(config: &Config, handle: &MemberHandle, autopilot: &Arc<AutopilotDr
     if let Some(password_file) = config.automation.root_password_file.clone().filter(|_| config.automation.enables_auth)
     {
         transport.spawn(Box::pin(enable_auth(handle.clone(), password_file)));
+    } else if handle.shared.auth.is_awaited() {
+        let message = "ETCD_ENABLE_AUTH is set, so requests from other machines wait until authentication is on";
+        let remedy = "run `etcdctl auth enable` on this machine, set ETCD_ROOT_PASSWORD_FILE, or unset the variable";
+        logging::warn(message, &[("remedy", remedy.into())]);
     }
     if config.gates.enabled(Gate::CompactHashCheck) {
         let job = CompactionCheck::new(config.compact_hash_check_time);

@@ -178,7 +178,7 @@ flags! {
     ROOT_PASSWORD_FILE: Text { name: "root-password-file", default: "", since: "own", key: Key::Same, status: Supported, section: Section::Autopilot,
         help: "File with the password of the user root, for --join and --enable-auth." },
     ENABLE_AUTH: Bool { name: "enable-auth", default: "false", since: "own", key: Key::Same, status: Supported, section: Section::Autopilot,
-        help: "Enable authentication whenever it is off. The user root gets the password in --root-password-file.\n/readyz fails until authentication is on." },
+        help: "Enable authentication whenever it is off. The user root gets the password in --root-password-file.\nUntil authentication is on, requests of clients wait and /readyz fails." },
     AUTOPILOT: Bool { name: "autopilot", default: "false", since: "own", key: Key::Same, status: Supported, section: Section::Autopilot,
         help: "Promote healthy learners, and replace dead voters with spare members.\nIf the leader's disk is slow, move the leadership to another member." },
     AUTOPILOT_STABLE_AFTER: Duration { name: "autopilot-stable-after", default: "10s", since: "own", key: Key::Same, status: Supported, section: Section::Autopilot,

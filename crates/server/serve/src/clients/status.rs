@@ -31,7 +31,6 @@ pub struct MemberStatus {
     pub activity: Arc<Activity>,
     pub doctor: Arc<Doctor>,
     pub autopilot: Arc<autopilot_driver::AutopilotDriver>,
-    pub enables_auth: bool,
 }
 
 impl Status for MemberStatus {
@@ -85,7 +84,8 @@ impl Status for MemberStatus {
     }
 
     fn awaits_authentication(&self) -> bool {
-        self.enables_auth && !self.handle.view().auth().is_enabled()
+        // With a lone `ETCD_ENABLE_AUTH`, the script that switches it on may wait for the member to be ready.
+        self.handle.shared.auth.is_enabled_by_member && self.handle.shared.auth.is_awaited()
     }
 
     fn why_unhealthy(&self) -> Option<(&'static str, String)> {

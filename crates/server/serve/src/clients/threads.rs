@@ -165,7 +165,6 @@ impl HttpServices {
                 activity: self.activity.clone(),
                 doctor: self.doctor.clone(),
                 autopilot: self.autopilot.clone(),
-                enables_auth: self.config.automation.enables_auth,
             })
         };
         let metrics = || self.metrics.clone();

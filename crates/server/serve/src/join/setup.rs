@@ -72,6 +72,9 @@ pub async fn enable_auth(handle: MemberHandle, password_file: PathBuf) {
         let status = &handle.shared.published.status;
         let is_due = status.has_leader() && !status.is_learner() && !handle.view().auth().is_enabled();
         due_turns = if is_due { due_turns + 1 } else { 0 };
+        if status.is_learner() && handle.shared.auth.is_awaited() {
+            log.note("requests of clients wait until authentication is on", "a learner can't switch it on");
+        }
         let is_leader = status.get().leader == handle.shared.identity.member_id;
         let is_its_turn = (is_leader && is_due) || due_turns > FOLLOWER_WAIT_TURNS;
         // A member that is behind must not act on an old state.

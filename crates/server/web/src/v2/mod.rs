@@ -120,6 +120,7 @@ fn login_of<'a>(parts: &request::Parts, name: &'a str, password: &'a str) -> acc
 
 /// The name of such a caller, which is empty while authentication is off. `None` if it lacks the privilege.
 pub async fn authorized_user(handle: &MemberHandle, privilege: Privilege, parts: &request::Parts) -> Option<String> {
+    access::required::authentication_on(handle, peer_of(&parts.extensions).remote).await.ok()?;
     if !handle.shared.auth.guard.is_enabled() {
         return Some(String::new());
     }

@@ -1,0 +1,48 @@
+//! Holds the requests of clients while authentication is asked for, but not on yet. Nobody has a login in that time, so
+//! everybody would be root.
+
+use member::handle::MemberHandle;
+use proto::calls::{Method, Privilege};
+use proto::errors::ClientError;
+use std::net::{SocketAddr, UdpSocket};
+
+/// Whether a call from `remote` must wait for [`authentication_on`].
+///
+/// Probes and `doctor` get their answers, so that they can say why authentication stays off. A login waits, because its
+/// client would otherwise go on without a token.
+pub fn must_wait(handle: &MemberHandle, remote: Option<SocketAddr>, method: Method) -> bool {
+    is_held(handle, remote)
+        && match method {
+            Method::Status | Method::Diagnose => false,
+            Method::Authenticate => true,
+            _ => method.privilege() != Privilege::Open,
+        }
+}
+
+/// Resolves once requests from `remote` may be served, usually at once. Fails if the member stops first.
+pub async fn authentication_on(handle: &MemberHandle, remote: Option<SocketAddr>) -> Result<(), ClientError> {
+    if !is_held(handle, remote) {
+        return Ok(());
+    }
+    let guard = &handle.shared.auth.guard;
+    let mut changes = guard.epochs();
+    while !guard.is_enabled() {
+        tokio::select! {
+            changed = changes.changed() => changed.map_err(|_| ClientError::Stopped)?,
+            () = handle.stopped() => return Err(ClientError::Stopped),
+        }
+    }
+    Ok(())
+}
+
+/// With a lone `ETCD_ENABLE_AUTH`, a script beside the member switches authentication on, so that script must get through.
+fn is_held(handle: &MemberHandle, remote: Option<SocketAddr>) -> bool {
+    let auth = &handle.shared.auth;
+    auth.is_awaited() && (auth.is_enabled_by_member || remote.is_some_and(is_other_machine))
+}
+
+/// A script may call the member by its advertised address. A socket can be bound only to an address of this machine.
+fn is_other_machine(mut remote: SocketAddr) -> bool {
+    remote.set_port(0);
+    !remote.ip().is_loopback() && UdpSocket::bind(remote).is_err()
+}
