@@ -43,7 +43,8 @@ tls:
     # The names of the entries in `secret`.
     keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
   peer:
-    enabled: false
+    # With users or TLS for clients, you must set this. `false` lets every pod that reaches port 2380 read and change all keys.
+    enabled: null
     secret: ""
     keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
 
@@ -61,7 +62,8 @@ restore:
   url: ""
   toTime: ""
   toRevision: ""
-  # Or from the claims that are left of a cluster without a majority, for example [data-etcd-0]. See "Lost majority" in the manual.
+  # Or from the claims that are left of a cluster without a majority, for example [data-etcd-0]. With `url`, the newer of the two is
+  # taken. See "Lost majority" in the manual.
   claims: []
 
 autopilot:

@@ -129,7 +129,7 @@ def later_users(programs: Path, folder: Path) -> None:
     with release(programs, folder, render(), 3) as members:
         statuses = [json.loads(member.run("etcdctl", "endpoint", "status", "-w=json"))[0]["Status"] for member in members]
         number = next(number for number, status in enumerate(statuses) if status["leader"] != status["header"]["member_id"])
-        objects = render("--set=auth.secret=given,extraArgs={--bcrypt-cost=4}")
+        objects = render("--set=auth.secret=given,tls.peer.enabled=false,extraArgs={--bcrypt-cost=4}")
         objects |= secret_entries(objects)
         run_jobs(programs, folder, objects, "pre-upgrade")
         members[number].kill()
@@ -158,6 +158,22 @@ def lost_majority(programs: Path, folder: Path) -> None:
         old.start()
         old.await_page(2381, "/readyz")
         expect("the voters", voter_names(old), ["db-0", "db-1", "db-2"])
+
+
+def newer_archive(programs: Path, folder: Path) -> None:
+    """A recovery keeps the writes that only the archive has."""
+    archive = f"file://{folder}/archive"
+    with release(programs, folder, render(f"--set=archive.url={archive}"), 3) as (behind, *lost):
+        behind.kill()
+        eventually("a write", lambda: lost[0].run("etcdctl", "put", "a", "b"), tolerated=(Failed,))
+        lost[0].run("etcdctl", f"--endpoints={lost[0].address}:2379,{lost[1].address}:2379", "archive", "status", "--wait=1m")
+    for member in lost:
+        shutil.rmtree(member.root)
+    objects = render(f"--set=restore.claims={{data-db-0}},restore.url={archive}")
+    run_jobs(programs, folder, objects, "pre-install")
+    with release(programs, folder, objects, 3, awaited=0) as (_, first, _):
+        first.await_page(2381, "/readyz")
+        expect("the key", first.run("etcdctl", "get", "a", "--print-value-only"), "b\n")
 
 
 def pending_pods(programs: Path, folder: Path) -> None:
@@ -204,4 +220,4 @@ def restored_token(programs: Path, folder: Path) -> None:
         expect("the voters", voter_names(first), ["db-0"])
 
 
-CHECKS = (compose, all_flags, etcdctl_flags, upgrade_check, later_users, lost_majority, pending_pods, reinstall, restored_token)
+CHECKS = (compose, all_flags, etcdctl_flags, upgrade_check, later_users, lost_majority, newer_archive, pending_pods, reinstall, restored_token)

@@ -1,5 +1,6 @@
 """What the chart decides from the objects that exist. A real API server and controllers run, but no kubelet, so no pod gets ready."""
 
+import base64
 import json
 import os
 import re
@@ -181,6 +182,8 @@ def kept_authorities(_programs: Path, folder: Path) -> None:
         run(*space.helm("uninstall"))
         run(*space.helm("install", IMAGE_FLAG, TLS_FLAG))
         expect(f"Helm {space.major} has kept the certificates", certificates() == first, True)
+        authority = base64.b64decode(space.get("secrets")["etcd-client-tls"]["data"]["ca.crt"]).decode()
+        expect("what applications get", space.get("configmaps")["etcd-ca"]["data"], {"ca.crt": authority})
 
 
 def running_subchart(_programs: Path, folder: Path) -> None:

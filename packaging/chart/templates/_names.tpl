@@ -14,7 +14,7 @@
 {{- end }}
 
 {{- define "quorate.peerScheme" -}}
-{{ ternary "https" "http" .Values.tls.peer.enabled }}
+{{ ternary "https" "http" (.Values.tls.peer.enabled | default false) }}
 {{- end }}
 
 {{/* The URL of the pods that are ready. */}}

@@ -41,6 +41,7 @@ metadata:
     helm.sh/resource-policy: keep
     quorate/hosts: {{ join "," $hosts | quote }}
 type: kubernetes.io/tls
+{{- $authority := dig "data" "ca.crt" "" $old | b64dec }}
 {{- if eq (dig "metadata" "annotations" "quorate/hosts" "" $old) (join "," $hosts) }}
 data: {{ toJson $old.data }}
 {{- else }}
@@ -50,12 +51,22 @@ data: {{ toJson $old.data }}
 {{- else }}
 {{- $ca = genCAWithKey (printf "%s %s authority" $name $side) 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
+{{- $authority = $ca.Cert }}
 {{- $signed := genSignedCertWithKey $commonName $addresses $names 3650 $ca (genPrivateKey "ecdsa") }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   ca.key: {{ b64enc $ca.Key }}
   tls.crt: {{ b64enc $signed.Cert }}
   tls.key: {{ b64enc $signed.Key }}
+{{- end }}
+{{- if eq $side "client" }}
+---
+# For applications, which must not get the private keys in the Secret.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "quorate.metadata" (list $ "-ca") | nindent 2 }}
+data:
+  ca.crt: {{ quote $authority }}
 {{- end }}
 {{- end }}
 {{- end }}

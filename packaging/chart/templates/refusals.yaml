@@ -21,6 +21,9 @@
 {{- if and .issuerRef (not (or .client.enabled .peer.enabled)) }}
 {{- fail "tls.issuerRef needs tls.client.enabled or tls.peer.enabled" }}
 {{- end }}
+{{- if and (or .client.enabled $.Values.auth.secret $.Values.auth.jwt.secret) (not (kindIs "bool" .peer.enabled)) }}
+{{- fail "set tls.peer.enabled=true: without it, every pod that reaches the peer port can read and change all keys, despite users and TLS for clients. To accept that, or in a running release that has no TLS between members, set tls.peer.enabled=false" }}
+{{- end }}
 {{- end }}
 
 {{- if and .Values.console.write (not .Values.console.enabled) }}
@@ -31,8 +34,11 @@
 {{- if and (or .toTime .toRevision) (not .url) }}
 {{- fail "restore.toTime and restore.toRevision need restore.url" }}
 {{- end }}
-{{- if and .url .claims }}
-{{- fail "set only one of restore.url and restore.claims" }}
+{{- if and (or .toTime .toRevision) .claims }}
+{{- fail "restore.claims recovers the newest state, so it can't have restore.toTime or restore.toRevision" }}
+{{- end }}
+{{- if and .claims $.Values.archive.url (not .url) $.Release.IsInstall }}
+{{- fail "the old archive may have writes that restore.claims lack: name it in restore.url, and give archive.url a new location. If there is none, set archive.url only after the recovery" }}
 {{- end }}
 {{- if and .toTime .toRevision }}
 {{- fail "set only one of restore.toTime and restore.toRevision" }}

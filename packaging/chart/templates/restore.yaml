@@ -77,6 +77,9 @@ spec:
             {{- else }}
             - {{ quote .Values.restore.url }}
             {{- end }}
+            {{- if and $sources .Values.restore.url }}
+            - {{ print "--archive=" .Values.restore.url | quote }}
+            {{- end }}
             - --data-dir=/var/lib/etcd/data
             - --name={{ $pod }}
             - --initial-cluster={{ $pod }}={{ $peerUrl }}

@@ -11,7 +11,7 @@
 
 {{- range $argument := (first .spec.template.spec.containers).args }}
 {{- range $side, $tls := pick $.Values.tls "client" "peer" }}
-{{- if hasPrefix (printf "--listen-%s-urls=%s://" $side (ternary "http" "https" $tls.enabled)) $argument }}
+{{- if hasPrefix (printf "--listen-%s-urls=%s://" $side (ternary "http" "https" ($tls.enabled | default false))) $argument }}
 {{- fail (printf "tls.%s.enabled can't change in a running release %s" $side $hint) }}
 {{- end }}
 {{- end }}
