@@ -9,6 +9,9 @@ use proto::reports::member_facts::Detail;
 use crate::cluster::Cluster;
 use crate::finding::{Parts, critical, shown, warning};
 
+/// For each minor version of etcd, the first patch release that applies all entries as Quorate does.
+const FIRST_EQUAL_PATCHES: [(&str, u64); 4] = [("3.4.", 44), ("3.5.", 36), ("3.6.", 14), ("3.7.", 1)];
+
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     for facts in cluster.reporting().filter(|facts| !cluster.has_lost_directory(facts.id)) {
         findings.extend(facts.unusable_files.iter().map(|file| unusable_file(cluster, facts.id, file)));
@@ -17,6 +20,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     findings.extend(stale_password(cluster));
     findings.extend(no_syncs(cluster));
     findings.extend(versions(cluster));
+    findings.extend(outdated_etcd(cluster));
     let mut settings = BTreeMap::<&str, Vec<(u64, String)>>::new();
     for facts in cluster.reporting() {
         // Members of etcd tell only this one.
@@ -134,6 +138,26 @@ fn versions(cluster: &Cluster<'_>) -> Option<Finding> {
         .because(evidence)
         .so("The cluster works by the rules of the oldest.");
     Some(finding.remedy("Finish the upgrade, one member at a time (docs/upgrading.md)."))
+}
+
+/// Members of etcd agree with each other whatever their faults, but not with Quorate.
+fn outdated_etcd(cluster: &Cluster<'_>) -> Option<Finding> {
+    let known = || cluster.members.iter().filter_map(|member| cluster.facts_of(member.id));
+    let is_outdated = |facts: &&MemberFacts| {
+        let patch_after = |minor: &str| facts.version.strip_prefix(minor)?.parse::<u64>().ok();
+        facts.quorate_version.is_empty()
+            && FIRST_EQUAL_PATCHES.iter().any(|(minor, first)| patch_after(minor).is_some_and(|patch| patch < *first))
+    };
+    let outdated = Vec::from_iter(
+        known().filter(is_outdated).map(|facts| format!("{} runs {}.", cluster.name(facts.id), facts.version)),
+    );
+    let has_quorate = known().any(|facts| !facts.quorate_version.is_empty());
+    (has_quorate && !outdated.is_empty()).then(|| {
+        warning("etcd-outdated", "An old patch release of etcd runs beside Quorate")
+            .because(outdated.join(" "))
+            .so("It applies some writes differently, so the members can end up with different data.")
+            .remedy("Upgrade it to its newest patch release, or finish the switch (docs/compatibility/log-entries.md).")
+    })
 }
 
 /// Who has which value, if they are not all the same.

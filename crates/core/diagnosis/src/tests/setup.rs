@@ -88,3 +88,17 @@ fn empty_passwords_count_as_the_newest_member_has_them_and_only_root_sees_the_na
     cluster.facts[0].applied_index += 1;
     assert_eq!(diagnose(&cluster).findings, []);
 }
+
+#[test]
+fn an_old_patch_release_of_etcd_counts_only_beside_quorate() {
+    let has_finding = |version: &str, members_of_etcd: usize| {
+        let mut cluster = healthy();
+        for facts in &mut cluster.facts[..members_of_etcd] {
+            (facts.version, facts.quorate_version) = (version.into(), String::new());
+        }
+        diagnose(&cluster).findings.iter().any(|finding| finding.kind == "etcd-outdated")
+    };
+    assert_eq!(["3.4.23", "3.5.35", "3.6.9", "3.7.0"].map(|version| has_finding(version, 1)), [true; 4]);
+    assert_eq!(["3.4.44", "3.5.37", "3.6.14", "3.7.5", ""].map(|version| has_finding(version, 1)), [false; 5]);
+    assert!(!has_finding("3.5.1", 3));
+}
