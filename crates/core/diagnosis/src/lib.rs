@@ -81,6 +81,12 @@ pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
     }
 }
 
+/// Whether a write and a read were tried at each running voter. Otherwise the lack of findings doesn't show that the
+/// cluster works. Learners of etcd refuse both.
+pub fn has_tried_all_voters(facts: &ClusterFacts) -> bool {
+    requests::untried(&Cluster::of(facts)).all(|member| member.is_learner)
+}
+
 /// A row for each member, from which [`autopilot::readiness`] tells what the cluster can do without.
 pub fn readiness(facts: &ClusterFacts) -> Vec<MemberReadiness> {
     readiness::rows(&Cluster::of(facts))

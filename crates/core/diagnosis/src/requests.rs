@@ -1,6 +1,7 @@
 //! Checks whether the cluster does its job: writes, linearizable reads, client URLs and tokens. These findings need no
 //! known cause, so a cluster with an unknown fault does not look healthy.
 
+use proto::etcdserverpb::Member;
 use proto::quoratepb::{Attempt, Diagnosis, FailedEndpoint, Finding, Trial};
 use proto::reports::ClusterFacts;
 
@@ -124,12 +125,16 @@ fn refused_tokens(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(finding.of(worst.member_id))
 }
 
+/// The running members at which no write or no read was tried.
+pub(crate) fn untried<'a>(cluster: &'a Cluster<'_>) -> impl Iterator<Item = &'a Member> {
+    cluster.members.iter().filter(|member| {
+        let was_tried = |request| cluster.attempts(request).any(|(tried, _)| tried == member.id);
+        cluster.is_up(member.id) && !(was_tried(Request::Write) && was_tried(Request::Read))
+    })
+}
+
 /// A sentence about the members at which nothing was tried.
 pub(crate) fn unchecked(cluster: &Cluster<'_>) -> Option<String> {
-    let is_untried = |id: &u64| {
-        let was_tried = |request| cluster.attempts(request).any(|(tried, _)| tried == *id);
-        cluster.is_up(*id) && !(was_tried(Request::Write) && was_tried(Request::Read))
-    };
-    let names = cluster.names(cluster.members.iter().map(|member| member.id).filter(is_untried));
+    let names = cluster.names(untried(cluster).map(|member| member.id));
     (cluster.leader.is_some() && !names.is_empty()).then(|| format!("on {names}: whether writes and reads work"))
 }

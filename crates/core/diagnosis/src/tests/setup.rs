@@ -102,3 +102,13 @@ fn an_old_patch_release_of_etcd_counts_only_beside_quorate() {
     assert_eq!(["3.4.44", "3.5.37", "3.6.14", "3.7.5", ""].map(|version| has_finding(version, 1)), [false; 5]);
     assert!(!has_finding("3.5.1", 3));
 }
+
+#[test]
+fn a_diagnosis_is_incomplete_without_a_write_at_each_voter() {
+    let mut cluster = healthy();
+    assert!(crate::has_tried_all_voters(&cluster));
+    cluster.facts[1].write = None;
+    assert!(!crate::has_tried_all_voters(&cluster));
+    cluster.members[1].is_learner = true;
+    assert!(crate::has_tried_all_voters(&cluster));
+}

@@ -80,8 +80,12 @@ async fn examine(invocation: &Invocation, ctx: &Context) -> Result<Diagnosis, Ex
         Format::Json => print(&format!("{}\n", diagnosis::to_json(&diagnosis)))?,
         _ => print(&text::of(&diagnosis, &survey.facts))?,
     }
+    let is_inconclusive = diagnosis.findings.is_empty() && !diagnosis::has_tried_all_voters(&survey.facts);
     if let Some(path) = bundle {
         bundle::write(ctx, survey, path).await?;
+    }
+    if is_inconclusive {
+        return Err(Exit::error("the diagnosis is incomplete: writes and reads could not be tried at every voter"));
     }
     Ok(diagnosis)
 }
