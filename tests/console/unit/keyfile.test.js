@@ -33,3 +33,9 @@ test("a file that is broken or of another format is refused", () => {
   ])
     assert.throws(() => read(text), message, text);
 });
+
+test("the lengths of all lists are known", () => {
+  const lists = [];
+  readKeys(Buffer.from('{"a": [{"b": []}, "x"]}'), lists);
+  assert.deepEqual(lists, [["a/", 2], ["a/0/b/", 0]]);
+});

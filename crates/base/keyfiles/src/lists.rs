@@ -22,6 +22,11 @@ impl Lists {
         }
     }
 
+    /// Whether no list was left out for lack of memory.
+    pub fn is_complete(&self) -> bool {
+        self.bytes <= BYTES_MAX
+    }
+
     /// Paths and lengths, in the order of keys.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], u64)> {
         self.lengths.iter().map(|(path, length)| (&path[..], *length))

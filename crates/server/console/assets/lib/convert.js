@@ -46,12 +46,14 @@ export async function writeYaml(pairs, signal) {
 export async function readFile(name, file, { prefix, prunes, signal }) {
   const asked = { prefix: toBase64(prefix), prunes };
   if (file.length > FILE_BYTES_MAX) {
-    const pairs = [...(isExport(file) ? readExport(file) : readKeys(file))];
+    /** @type {import("./keyfile.js").Lists} */
+    const found = [];
+    const pairs = [...(isExport(file) ? readExport(file) : readKeys(file, found))];
     const step = Math.ceil(pairs.length / SAMPLE_NAMES);
     const sample = pairs.filter((_, i) => i % step === 0);
     const names = sample.map(([key]) => toBase64(key.slice(0, prefix.length + SAMPLE_BYTES)));
     const { warning } = await call("api/check-import", { import: asked, names }, signal);
-    return { keys: new Map(pairs.map(([key, value]) => [prefix + key, value])), lists: [], warning };
+    return { keys: new Map(pairs.map(([key, value]) => [prefix + key, value])), lists: found.map(([path, length]) => [prefix + path, length]), warning };
   }
   const content = toBase64(Array.from(file, (byte) => String.fromCharCode(byte)).join(""));
   const found = await call("api/read-file", { name, content, import: asked }, signal);

@@ -52,27 +52,35 @@ function bytesOf(text, isEncoded, place) {
   throw new Error(`The file has ${isEncoded ? "invalid base64" : "half of a surrogate pair"} at “${escaped(place)}”.`);
 }
 
-/** `/` joins the names, and list items are numbered from 0. @param {Value} value @param {Bytes} key @param {Map<Bytes, Bytes>} keys */
-function collect(value, key, keys) {
+/** @typedef {[path: Bytes, length: number][]} Lists */
+
+/**
+ * `/` joins the names, and list items are numbered from 0.
+ * @param {Value} value @param {Bytes} key @param {Map<Bytes, Bytes>} keys @param {Lists} lists
+ */
+function collect(value, key, keys, lists) {
   /** @param {Bytes} bytes */
   const add = (bytes) => {
     if (keys.size === keys.set(key, bytes).size) throw new Error(`The file has the key “${escaped(key)}” twice.`);
   };
   if (typeof value === "string") return add(bytesOf(value, false, key));
   if ("literal" in value) return add(value.literal);
-  if ("items" in value) return value.items.forEach((item, i) => void collect(item, `${key}/${i}`, keys));
-  if (value.fields[0]?.[0] !== MARK) return collectFields(value.fields, `${key}/`, keys);
+  if ("items" in value) {
+    lists.push([`${key}/`, value.items.length]);
+    return value.items.forEach((item, i) => void collect(item, `${key}/${i}`, keys, lists));
+  }
+  if (value.fields[0]?.[0] !== MARK) return collectFields(value.fields, `${key}/`, keys, lists);
   const [[, encoded], ...others] = value.fields;
   if (typeof encoded !== "string" || others.length)
     throw new Error(`The object at “${escaped(key)}” has "${MARK}", so it must have only that, as a string.`);
   add(bytesOf(encoded, true, key));
 }
 
-/** @param {[string, Value][]} fields @param {Bytes} path @param {Map<Bytes, Bytes>} keys @returns {void} */
-function collectFields(fields, path, keys) {
+/** @param {[string, Value][]} fields @param {Bytes} path @param {Map<Bytes, Bytes>} keys @param {Lists} lists @returns {void} */
+function collectFields(fields, path, keys, lists) {
   for (const [name, value] of fields) {
     const isEncoded = name.startsWith(`${MARK}:`);
-    collect(value, path + bytesOf(isEncoded ? name.slice(MARK.length + 1) : name, isEncoded, path), keys);
+    collect(value, path + bytesOf(isEncoded ? name.slice(MARK.length + 1) : name, isEncoded, path), keys, lists);
   }
 }
 
@@ -82,8 +90,8 @@ const LINES = /^\s*\{[ \t]*"(?:key|value)(?:_base64)?":[^\n]*"(?:key|value)(?:_b
 const otherFormat = () =>
   new Error("A file of this size must be an export, or a JSON object of keys and values. For other formats, use etcdctl import.");
 
-/** The values by their names. Throws if anything is wrong. @param {Uint8Array} file */
-export function readKeys(file) {
+/** The values by their names. Adds the file's lists to `lists`. Throws if anything is wrong. @param {Uint8Array} file @param {Lists} lists */
+export function readKeys(file, lists = []) {
   const text = decode(file);
   if (!/^\s*\{/.test(text) || LINES.test(text)) throw otherFormat();
   const problem = jsonProblem(text);
@@ -92,7 +100,7 @@ export function readKeys(file) {
   if (!value || typeof value === "string" || !("fields" in value)) throw new Error("The file is nested too deeply.");
   /** @type {Map<Bytes, Bytes>} */
   const keys = new Map();
-  collectFields(value.fields, "", keys);
+  collectFields(value.fields, "", keys, lists);
   // The output of `etcdctl get -w json` is a tree too, but means something else.
   const names = value.fields.map(([name]) => name);
   if (keys.has("header/cluster_id") && !names.includes("header/cluster_id")) throw otherFormat();

@@ -68,6 +68,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     check_prefix(&arguments.prefix, flags)?;
     let (entries, gaps) = read(&arguments, flags).map_err(|error| arguments.invalid(error))?;
+    if !gaps.lists.is_complete() && !flags.get(PRUNE) && !flags.get(FORCE) {
+        let why = "it has too many lists to check whether one has become shorter; add --prune, split the file, or add \
+                   --force to leave the last items of such lists";
+        return Err(arguments.invalid(Error::Whole(why.into())));
+    }
     context::run_with_login(invocation, async |ctx| {
         if !matches!(ctx.printer.format, print::Format::Simple) {
             return Err(Exit::bad_feature(format!("{} not supported as output format", ctx.printer.format.name())));
