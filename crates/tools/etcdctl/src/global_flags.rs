@@ -24,7 +24,7 @@ cli::flags! {
     MAX_RECV_BYTES: i64 = "max-recv-bytes", "0", "maximum size of a response in bytes (0 means 2147483647)";
     INSECURE_TRANSPORT: bool = "insecure-transport", "true", "connect without TLS";
     INSECURE_SKIP_TLS_VERIFY: bool = "insecure-skip-tls-verify", "false", "do not verify server certificates; insecure";
-    INSECURE_DISCOVERY: bool = "insecure-discovery", "true", "also accept endpoints without TLS from SRV records";
+    INSECURE_DISCOVERY: bool = "insecure-discovery", "true", "also accept endpoints without TLS from SRV records; with --cacert or --cert, only if given";
     CERT: String = "cert", "", "client certificate file";
     KEY: String = "key", "", "client key file";
     CACERT: String = "cacert", "", "CA bundle to verify server certificates";
@@ -54,9 +54,15 @@ pub async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
         return Ok(given());
     }
     let resolver = StubResolver::system().map_err(Exit::error)?;
-    let query = SrvQuery { domain, service, insecure: flags.get(INSECURE_DISCOVERY) };
+    let query = SrvQuery { domain, service, insecure: accepts_plain_endpoints(flags) };
     let found = dns::discover_endpoints(&resolver, query).await.map_err(Exit::error)?;
     Ok(if found.is_empty() { given() } else { found })
+}
+
+/// Whoever names a certificate means to use TLS. A record in DNS must not then get the password in clear text.
+fn accepts_plain_endpoints(flags: &Values) -> bool {
+    let names_certificate = [CACERT, CERT].into_iter().any(|file| !flags.get(file).is_empty());
+    flags.get(INSECURE_DISCOVERY) && (flags.is_given(INSECURE_DISCOVERY) || !names_certificate)
 }
 
 /// A user and a password in a URL have no effect, and must not appear in messages and reports.
