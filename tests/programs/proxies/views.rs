@@ -141,6 +141,21 @@ async fn profiles_are_served_if_enabled() {
 }
 
 #[tokio::test]
+async fn defrag_succeeds_only_if_it_has_reached_every_member() {
+    let scratch = TempDir::new("proxied-defrag");
+    let first = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let second = Server::start(&scratch.path().join("m2.etcd"), &[]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &format!("{},{}", first.url(), second.url())]).await;
+    let defrag = || crate::common::etcdctl(proxy.port, &["defrag", "--command-timeout=60s"]);
+    let count = |server: &Server| server.log().matches("finished defragmenting directory").count();
+    defrag().expect("both are defragmented");
+    until("both logs", async || ([count(&first), count(&second)] == [1, 1]).then_some(())).await;
+    first.kill();
+    assert!(defrag().is_err());
+    until("the second log", async || (count(&second) == 2).then_some(())).await;
+}
+
+#[tokio::test]
 async fn a_gateway_skips_stopped_members() {
     let scratch = TempDir::new("tcp");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;

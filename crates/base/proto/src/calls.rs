@@ -182,6 +182,8 @@ pub enum ProxyRoute {
     KeepAlive,
     /// Returns the proxies, because clients should use these as members.
     MemberList,
+    /// Forwards it to one member after the other, because it concerns only the member that gets it.
+    EachMember,
     /// Asks all members, and adds up their figures.
     Top,
     /// Asks all members, and returns the answer of the one that writes the archive.

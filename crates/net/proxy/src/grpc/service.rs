@@ -155,6 +155,7 @@ impl Proxy {
                 let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 self.forward(&call).await
             }
+            ProxyRoute::EachMember => self.upstream.call_each(&call).await.map(ProxyResponse::Ready),
             ProxyRoute::Top => reports::top(&self.upstream, &call).await.map(ProxyResponse::Ready),
             ProxyRoute::ArchiveStatus => reports::archive_status(&self.upstream, &call).await.map(ProxyResponse::Ready),
             ProxyRoute::Forward | ProxyRoute::Watch | ProxyRoute::KeepAlive => self.forward(&call).await,

@@ -290,16 +290,8 @@ impl Upstream {
     pub async fn call_all(&self, call: &Call) -> Result<Vec<Bytes>, Status> {
         // This waits if no member can be reached.
         let first = with_deadline(call.deadline, self.route(call).next()).await??.member;
-        let ask = async |member: Arc<Member>| {
-            let client = member.client_for(&Owner::Anonymous, Span::Short);
-            let mut connection = with_deadline(call.deadline, client.connection()).await?;
-            let response =
-                with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
-            let source = (client, connection);
-            Ok(self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await?)
-        };
-        let ask_in_time = async |member| {
-            let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(member)).await;
+        let ask_in_time = async |member: Arc<Member>| {
+            let answer = tokio::time::timeout(MEMBER_TIMEOUT, self.call_member(&member, call)).await;
             answer.unwrap_or_else(|_elapsed| Err(deadline_exceeded()))
         };
         let mut reachable = self.members.all().to_vec();
@@ -311,6 +303,30 @@ impl Upstream {
             return Err(failure.unwrap_or_else(|| Status::unavailable("no member responds")));
         }
         Ok(responses)
+    }
+
+    /// Makes a call at one member after the other, so that it never occupies a majority. Fails unless all succeed.
+    pub async fn call_each(&self, call: &Call) -> Result<Bytes, Status> {
+        let mut outcome = Ok(Bytes::new());
+        for member in self.members.all().to_vec() {
+            let reached =
+                tokio::time::timeout(MEMBER_TIMEOUT, member.client_for(&Owner::Anonymous, Span::Short).connection())
+                    .await;
+            let response = match reached {
+                Ok(_) => self.call_member(&member, call).await,
+                Err(_elapsed) => Err(Status::failed_precondition("the gRPC proxy can't reach one of its members")),
+            };
+            outcome = outcome.and(response);
+        }
+        outcome
+    }
+
+    async fn call_member(&self, member: &Member, call: &Call) -> Result<Bytes, Status> {
+        let client = member.client_for(&Owner::Anonymous, Span::Short);
+        let mut connection = with_deadline(call.deadline, client.connection()).await?;
+        let response = with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
+        let source = (client, connection);
+        Ok(self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await?)
     }
 
     async fn finish(&self, whole: WholeResponse) -> Result<Bytes, ResponseError> {
