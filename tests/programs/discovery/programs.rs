@@ -33,6 +33,7 @@ mount --bind hosts /etc/hosts
     echo "srv-host=_etcd-server._tcp.hi-etcd.com,etcd$i.hi-etcd.com,2380,0,100"
     echo "host-record=etcd$i.hi-etcd.com,127.0.1.$i"
   done
+  echo "srv-host=_etcd-client._tcp.hi-etcd.com,etcd1.hi-etcd.com,2379,0,100"
 } >dnsmasq.conf
 dnsmasq --conf-file=dnsmasq.conf --keep-in-foreground 2>dnsmasq.log &
 for i in 1 2 3; do
@@ -49,6 +50,10 @@ until [ "$(grep -l 'ready to serve client requests' m1.log m2.log m3.log | wc -l
   [ $tries -lt 600 ]
   sleep 0.2
 done
+"$5" --discovery-srv hi-etcd.com member list
+if "$5" --discovery-srv hi-etcd.com --cacert "$6" --command-timeout 1s member list 2>plain.log; then exit 1; fi
+grep 'ignoring discovered insecure endpoint' plain.log
+"$5" --discovery-srv hi-etcd.com --cacert "$6" --insecure-discovery member list
 "$4" --exact discovery::programs::a_member_from_dns_is_replaced --ignored >replaced.log 2>&1
 "#;
 
@@ -86,6 +91,8 @@ fn a_cluster_forms_from_dns() {
         .arg(scratch.path())
         .args([ours, &second])
         .arg(std::env::current_exe().expect("this program"))
+        .arg(env!("CARGO_BIN_EXE_etcdctl"))
+        .arg(crate::common::certificate(scratch.path()).cert)
         .stdin(Stdio::null())
         .output()
         .expect("unshare runs");
