@@ -412,7 +412,7 @@ pub(super) static ROWS: [Row; 67] = [
         may_delay: true,
         may_block: false,
         for_learners: true,
-        proxy: ProxyRoute::Forward,
+        proxy: ProxyRoute::EachMember,
     },
     Row {
         method: Method::Hash,

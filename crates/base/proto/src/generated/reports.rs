@@ -240,11 +240,11 @@ pub struct MemberFacts {
     /// Why its peer port would accept the certificate of a client. Empty if it would not, or if clients have none.
     #[prost(string, tag = "43")]
     pub peer_port_opening: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "48")]
-    pub passwords: ::core::option::Option<crate::quoratepb::PasswordFacts>,
     /// Whether it has just parsed every file that its next start would read. It does so only for a check of readiness.
     #[prost(bool, tag = "45")]
     pub has_parsed_start_files: bool,
+    #[prost(message, optional, tag = "48")]
+    pub passwords: ::core::option::Option<crate::quoratepb::PasswordFacts>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
