@@ -37,7 +37,8 @@ pub enum BootError {
     AlreadyBootstrapped { member: u64 },
     /// The ID that `--initial-cluster-state new` derives is not the one that `member add` has chosen.
     #[error(
-        "a running cluster has added this peer URL as member {member:x}, but this member was started as one of a new cluster"
+        "member ID mismatch: a running cluster has added this peer URL as member {member:x}, but this member was started as \
+         one of a new cluster"
     )]
     AddedToExisting { member: u64 },
     /// The member has no data of the cluster, and its ID is that of a removed one.
