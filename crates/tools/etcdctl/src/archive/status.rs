@@ -8,6 +8,8 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, Code, methods};
 use ctl_common::archive::wants_json;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
 use proto::states::ArchiveProblem;
@@ -115,21 +117,29 @@ async fn ask(ctx: &Context, clients: &mut Clients, endpoint: &str) -> Result<Res
 /// The status of the writer or, if there is none, the most informative one of another member. The other members of the
 /// cluster are asked only if none of the given endpoints writes.
 async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit> {
-    let (mut endpoints, mut next) = (ctx.endpoints().to_vec(), 0);
     let (mut others, mut failure) = (Vec::new(), None);
-    while let Some(endpoint) = endpoints.get(next) {
+    for endpoint in ctx.endpoints() {
         match ask(ctx, clients, endpoint).await? {
             Ok(found) if found.status.is_authoritative() => return Ok(found),
             Ok(found) => others.push(found),
             Err(error) => failure = failure.or(Some((endpoint.clone(), error))),
         }
-        next += 1;
-        if next == ctx.endpoints().len() && !others.is_empty() {
-            let request = MemberListRequest { linearizable: false };
-            let list = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?;
-            let is_asked = |id: u64| others.iter().any(|found| found.status.header.is_some_and(|h| h.member_id == id));
-            let unasked = list.members.into_iter().filter(|member| !is_asked(member.id));
-            endpoints.extend(unasked.filter_map(|member| member.client_urls.into_iter().next()));
+    }
+    // All at once, because none of them may answer if the given endpoint is cut off.
+    let mut answers = FuturesUnordered::new();
+    for endpoint in unasked_endpoints(ctx, &others).await? {
+        let mut own = Clients::from_iter(clients.remove_entry(&endpoint));
+        answers.push(async move {
+            let answer = ask(ctx, &mut own, &endpoint).await;
+            (endpoint, own, answer)
+        });
+    }
+    while let Some((endpoint, own, answer)) = answers.next().await {
+        clients.extend(own);
+        match answer? {
+            Ok(found) if found.status.is_authoritative() => return Ok(found),
+            Ok(found) => others.push(found),
+            Err(error) => failure = failure.or(Some((endpoint, error))),
         }
     }
     let best = others.into_iter().max_by_key(|found| found.status.rank());
@@ -141,6 +151,18 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
         (None, Some((_, error))) => Err(error.into()),
         (None, None) => Err(Exit::error("no endpoints")),
     }
+}
+
+/// A client URL of each member that has not answered. Empty if none has, since nobody could tell the members then.
+async fn unasked_endpoints(ctx: &Context, answered: &[Found]) -> Result<Vec<String>, Exit> {
+    if answered.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = MemberListRequest { linearizable: false };
+    let list = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?;
+    let is_asked = |id: u64| answered.iter().any(|found| found.status.header.is_some_and(|h| h.member_id == id));
+    let unasked = list.members.into_iter().filter(|member| !is_asked(member.id));
+    Ok(unasked.filter_map(|member| member.client_urls.into_iter().next()).collect())
 }
 
 fn as_text(Found { endpoint, status }: &Found) -> String {
