@@ -220,4 +220,15 @@ def restored_token(programs: Path, folder: Path) -> None:
         expect("the voters", voter_names(first), ["db-0"])
 
 
-CHECKS = (compose, all_flags, etcdctl_flags, upgrade_check, later_users, lost_majority, newer_archive, pending_pods, reinstall, restored_token)
+CHECKS = (
+    compose,
+    all_flags,
+    etcdctl_flags,
+    upgrade_check,
+    later_users,
+    lost_majority,
+    newer_archive,
+    pending_pods,
+    reinstall,
+    restored_token,
+)
