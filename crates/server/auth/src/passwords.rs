@@ -50,6 +50,8 @@ pub struct Passwords {
     /// If many clients log in with the same name and password, one check serves all.
     outcomes: SharedByKey<Mark, OnceCell<Result<(), ClientError>>>,
     verified: Arc<PasswordCache>,
+    /// A client sends hashes to save the member's time, often the same one for many users.
+    nonempty_hashes: PasswordCache,
     check_times: Arc<nonpoison::Mutex<CheckTimes>>,
     random: Random,
     cost: u32,
@@ -71,6 +73,7 @@ impl Passwords {
             address_turns: SharedByKey::default(),
             outcomes: SharedByKey::default(),
             verified: Arc::new(PasswordCache::new(&random)),
+            nonempty_hashes: PasswordCache::new(&random),
             check_times: Arc::default(),
             random,
             cost,
@@ -91,7 +94,15 @@ impl Passwords {
 
     /// Whether a hash that a client has sent for an entry is that of the empty password.
     pub async fn is_hash_of_empty(&self, hashed: String) -> Result<bool, ClientError> {
-        run(self.free_thread().await, move || Ok(password::is_hash_of_empty(&hashed))).await
+        let (thread, mark) = (self.free_thread().await, self.nonempty_hashes.mark("", hashed.as_bytes(), ""));
+        if self.nonempty_hashes.contains(&mark) {
+            return Ok(false);
+        }
+        let is_empty = run(thread, move || Ok(password::is_hash_of_empty(&hashed))).await?;
+        if !is_empty {
+            self.nonempty_hashes.insert(mark);
+        }
+        Ok(is_empty)
     }
 
     /// Verifies a user's password.
