@@ -91,6 +91,11 @@ impl FairSemaphore {
         !self.lock().turns.is_empty()
     }
 
+    /// Whether more than one caller holds at least this amount.
+    pub fn do_several_hold(&self, amount: u64) -> bool {
+        self.lock().accounts.values().filter(|account| account.held >= amount).nth(1).is_some()
+    }
+
     /// Changes the capacity. It must be enough for each request that waits.
     pub fn set_capacity(&self, capacity: Capacity) {
         let mut state = self.lock();

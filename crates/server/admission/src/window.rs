@@ -4,7 +4,7 @@
 //! grow while that delays nobody ([`super::window_scale`]).
 
 use super::semaphore::{Capacity, FairSemaphore, Permit};
-use super::window_scale::{Sample, WindowScale};
+use super::window_scale::{Demand, Sample, WindowScale};
 use fnv::FnvBuildHasher;
 use memory_budget::CallerId;
 use nonpoison::Mutex;
@@ -16,6 +16,8 @@ use std::time::Instant;
 const SHARED_MILLIS: u64 = 1000;
 /// How many times a thread adds up the counts of all threads while it fills one window.
 const SUMS_PER_WINDOW: u64 = 8;
+/// A caller is busy if it fills this part of the smallest window.
+const BUSY_PART: u64 = 4;
 
 /// Amounts are in the units of [`super::request::Cost::units`]. The atomics only choose between the fast and the fair
 /// way, so a race between threads does no harm.
@@ -134,9 +136,13 @@ impl Window {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        let (Window { scale, shares, .. }, ended) = (self.window, Instant::now());
+        let (Window { scale, shares, size, .. }, ended) = (self.window, Instant::now());
+        let demand = || Demand {
+            is_any_full: shares.has_waiters(),
+            is_contested: shares.do_several_hold(size.div_ceil(BUSY_PART)),
+        };
         let mut scale = scale.lock();
-        if scale.note(Sample { began: self.began, ended, units: self.units }, || shares.has_waiters()) {
+        if scale.note(Sample { began: self.began, ended, units: self.units }, demand) {
             shares.set_capacity(Capacity::PerCaller(scale.size()));
         }
     }

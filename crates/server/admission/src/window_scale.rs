@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 /// A shorter period would measure only noise.
 const PERIOD_MIN: Duration = Duration::from_millis(100);
-/// Requests wait if they take this many times the reference. If the member is the bottleneck, twice the window takes up to
-/// twice as long.
-const WAITING_FACTOR: f64 = 1.5;
-/// After requests have waited, the windows don't grow for this many periods.
-const PAUSE_PERIODS: u32 = 8;
+/// Requests wait if they take this many times the reference. Up to that, they may only have missed a sync or a round trip.
+const WAITING_FACTOR: f64 = 2.0;
+/// The same while several callers are busy. A delay then costs each of them a part of its rate.
+const WAITING_FACTOR_IF_CONTESTED: f64 = 1.5;
+/// After requests have waited, the windows don't grow for a pause. It doubles each time, since once may be chance.
+const PAUSE_PERIODS_MAX: u32 = 8;
 /// After this many periods, the reference is measured again.
 const REFERENCE_PERIODS: u32 = 32;
 const DOUBLINGS_MAX: u32 = 10;
@@ -25,6 +26,15 @@ pub struct Sample {
     pub units: u64,
 }
 
+/// What the callers want at the end of a period.
+#[derive(Clone, Copy)]
+pub struct Demand {
+    /// Whether a caller has more requests than its window takes.
+    pub is_any_full: bool,
+    /// Whether several callers have many requests in progress.
+    pub is_contested: bool,
+}
+
 pub struct WindowScale {
     smallest_size: u64,
     /// How often the windows have doubled.
@@ -35,6 +45,8 @@ pub struct WindowScale {
     reference_age: u32,
     /// The periods that must pass before the windows may grow.
     pause: u32,
+    /// The length of the next pause.
+    next_pause: u32,
     period: Period,
 }
 
@@ -55,7 +67,15 @@ impl Period {
 impl WindowScale {
     pub fn new(smallest_size: u64, now: Instant) -> WindowScale {
         let references = [Duration::MAX; 2];
-        WindowScale { smallest_size, doublings: 0, references, reference_age: 0, pause: 0, period: Period::new(now) }
+        WindowScale {
+            smallest_size,
+            doublings: 0,
+            references,
+            reference_age: 0,
+            pause: 0,
+            next_pause: 1,
+            period: Period::new(now),
+        }
     }
 
     /// The size of each caller's window.
@@ -67,9 +87,8 @@ impl WindowScale {
         self.doublings == 0 || self.reference_age >= REFERENCE_PERIODS
     }
 
-    /// Returns whether a period has ended, so that the size may have changed. `is_any_full` tells whether a caller has more
-    /// requests than its window takes.
-    pub fn note(&mut self, sample: Sample, is_any_full: impl FnOnce() -> bool) -> bool {
+    /// Returns whether a period has ended, so that the size may have changed.
+    pub fn note(&mut self, sample: Sample, demand: impl FnOnce() -> Demand) -> bool {
         let period = &mut self.period;
         if sample.began < period.began {
             return false;
@@ -83,11 +102,11 @@ impl WindowScale {
             return false;
         }
         self.period = Period::new(sample.ended);
-        self.adjust(latency, is_any_full());
+        self.adjust(latency, demand());
         true
     }
 
-    fn adjust(&mut self, latency: Duration, is_any_full: bool) {
+    fn adjust(&mut self, latency: Duration, demand: Demand) {
         self.pause = self.pause.saturating_sub(1);
         let is_reference = self.is_at_reference();
         if is_reference {
@@ -100,10 +119,13 @@ impl WindowScale {
             return;
         }
         let reference = self.references[0].min(self.references[1]);
-        if !is_reference && latency > reference.mul_f64(WAITING_FACTOR) {
+        let factor = if demand.is_contested { WAITING_FACTOR_IF_CONTESTED } else { WAITING_FACTOR };
+        if !is_reference && latency > reference.mul_f64(factor) {
             self.doublings -= 1;
-            self.pause = PAUSE_PERIODS;
-        } else if is_any_full && self.pause == 0 {
+            (self.pause, self.next_pause) = (self.next_pause, (2 * self.next_pause).min(PAUSE_PERIODS_MAX));
+        } else if !demand.is_any_full {
+            self.next_pause = 1;
+        } else if self.pause == 0 {
             self.doublings = (self.doublings + 1).min(DOUBLINGS_MAX);
         }
     }
@@ -118,23 +140,25 @@ mod tests {
         scale: WindowScale,
         now: Instant,
         demand: u64,
+        is_contested: bool,
     }
 
     impl Run {
         fn new(demand: u64) -> Run {
             let now = Instant::now();
-            Run { scale: WindowScale::new(128, now), now, demand }
+            Run { scale: WindowScale::new(128, now), now, demand, is_contested: false }
         }
 
         /// Returns the size in each period. `latency_ms` depends on the number of requests in progress.
         fn sizes(&mut self, periods: usize, latency_ms: impl Fn(u64) -> u64) -> Vec<u64> {
             let period = |_| {
                 let size = self.scale.size();
-                let (units, is_full) = (size.min(self.demand), self.demand > size);
+                let units = size.min(self.demand);
+                let demand = Demand { is_any_full: self.demand > size, is_contested: self.is_contested };
                 loop {
                     let began = self.now;
                     self.now += Duration::from_millis(latency_ms(units));
-                    if self.scale.note(Sample { began, ended: self.now, units }, || is_full) {
+                    if self.scale.note(Sample { began, ended: self.now, units }, || demand) {
                         return size;
                     }
                 }
@@ -159,19 +183,23 @@ mod tests {
 
     #[test]
     fn windows_stay_small_if_requests_only_queue() {
-        let cycle = [&[256][..], &[128; 8]].concat();
-        assert_eq!(Run::new(2000).sizes(19, busy_member), [&[128][..], &cycle, &cycle].concat());
+        for (is_contested, kept, tried) in [(true, 128, 256), (false, 256, 512)] {
+            let mut run = Run { is_contested, ..Run::new(2000) };
+            run.sizes(if is_contested { 1 } else { 2 }, busy_member);
+            let expected = [1, 2, 4, 8, 8].map(|pause| [vec![tried], vec![kept; pause]].concat()).concat();
+            assert_eq!(run.sizes(expected.len(), busy_member), expected);
+        }
     }
 
     #[test]
     fn windows_stay_at_the_largest_size_that_delays_nobody() {
-        let sizes = Run::new(100_000).sizes(14, |in_progress| (in_progress / 32).max(32));
-        assert_eq!(sizes, [&[128, 256, 512, 1024, 2048][..], &[1024; 8], &[2048]].concat());
+        let sizes = Run::new(100_000).sizes(10, |in_progress| (in_progress / 32).max(30));
+        assert_eq!(sizes, [128, 256, 512, 1024, 2048, 1024, 2048, 1024, 1024, 2048]);
     }
 
     #[test]
     fn windows_follow_a_disk_that_becomes_slow_or_fast() {
-        let mut run = Run::new(2000);
+        let mut run = Run { is_contested: true, ..Run::new(2000) };
         run.sizes(5, busy_member);
         assert_eq!(run.sizes(12, slow_disk).last(), Some(&2048));
         assert!(run.sizes(60, busy_member)[40..].iter().all(|size| *size <= 256));
@@ -179,8 +207,8 @@ mod tests {
 
     #[test]
     fn one_stall_does_not_pass_for_the_reference() {
-        let mut run = Run::new(2000);
-        run.sizes(9, busy_member);
+        let mut run = Run { is_contested: true, ..Run::new(2000) };
+        run.sizes(5, busy_member);
         assert_eq!(run.sizes(1, slow_disk), [128]);
         assert_eq!(run.sizes(3, busy_member), [256, 128, 128]);
     }
