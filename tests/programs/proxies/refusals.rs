@@ -48,8 +48,10 @@ fn proxies_that_cannot_start() {
 
 #[test]
 fn programs_without_a_command_show_their_help() {
-    for words in [&["gateway"][..], &["gateway", "nonsense"], &["grpc-proxy"]] {
+    for words in [&["gateway"][..], &["grpc-proxy"]] {
         let (status, expected, _) = ended(words);
         assert!(status == Some(0) && expected.contains("Available Commands:\n  start"), "{expected}");
     }
+    let (status, _, error) = ended(&["gateway", "strat"]);
+    assert!(status == Some(1) && error.contains("unknown command \"strat\""), "{status:?}: {error}");
 }

@@ -58,7 +58,12 @@ fn only_differences_are_shown_and_written() {
 fn a_change_since_the_comparison_is_kept_and_a_second_run_finishes() {
     let setup = Setup::new(&[]);
     setup.write("many.env", (0..2000).map(|number| format!("K{number:04}={number:090}\n")).collect::<String>());
-    let mut import = setup.command("import a/ many.env").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut import = setup
+        .command("import a/ many.env --diff values")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     // The differences are more than a pipe holds, so the import waits between its comparison and its first write.
     let (mut out, mut said) = (BufReader::new(import.stdout.take().unwrap()), String::new());
     out.read_line(&mut said).unwrap();
@@ -186,7 +191,7 @@ fn a_file_whose_lists_cannot_all_be_checked_is_not_called_equal() {
     let lists = String::from_iter((0..9000).map(|number| format!("{number:a>900}: []\n")));
     setup.write("many.yaml", &format!("k: v\n{lists}z: []"));
     setup.ok("put p/k v");
-    setup.fails("import p/ many.yaml --dry-run", 1, "too many lists");
+    setup.fails("import p/ many.yaml --dry-run", 3, "too many lists");
     assert_eq!(setup.run("import p/ many.yaml --dry-run --prune").0, 10);
 }
 
