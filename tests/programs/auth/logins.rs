@@ -143,6 +143,16 @@ async fn permission_changes_take_effect_immediately() {
 }
 
 #[tokio::test]
+async fn a_password_that_would_not_be_stored_is_refused() {
+    let scratch = TempDir::new("no-password");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &["--bcrypt-cost=4"]).await;
+    crate::common::etcdctl(server.port, &["user", "add", "ann", "--no-password"]).expect("added");
+    let change = AuthUserChangePasswordRequest { name: "ann".into(), password: "new".into(), ..Default::default() };
+    let refusal = AuthClient::new(server.channel().await).user_change_password(change).await.expect_err("no effect");
+    assert!(refusal.code() == Code::FailedPrecondition && refusal.message().contains("no_password"), "{refusal}");
+}
+
+#[tokio::test]
 async fn no_call_stores_an_empty_password() {
     const EMPTY: (Code, &str) =
         (Code::InvalidArgument, "etcdserver: password is empty; give one, or add the user with the option no_password");

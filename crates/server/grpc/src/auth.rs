@@ -194,6 +194,7 @@ impl AuthService {
         let credentials = admit(&self.handle, &request)?;
         let mut change = request.into_inner();
         credentials.manage_users(&self.handle).await.map_err(status)?;
+        self.refuse_user_without_password(&change.name).await?;
         // As in etcd, a hash counts only in place of a password.
         if change.password.is_empty() && !change.hashed_password.is_empty() {
             self.check_hash(&change.hashed_password).await?;
@@ -202,6 +203,17 @@ impl AuthService {
             (change.password, change.hashed_password) = self.password_for_entry(&change.name, password).await?;
         }
         proposed!(self, credentials, AuthUserChangePassword, auth_user_change_password, change)
+    }
+
+    /// The entry would succeed, but would leave such a user without a password.
+    async fn refuse_user_without_password(&self, name: &str) -> Result<(), Status> {
+        let has_none = || self.handle.view().auth().user(name).is_some_and(|user| user.has_no_password());
+        if has_none() {
+            // The user may just have been added again at another member.
+            self.handle.catch_up().await.map_err(status)?;
+        }
+        let refusal = "etcdserver: the user was added with no_password, and can't get one; delete it, and add it again";
+        if has_none() { Err(Status::failed_precondition(refusal)) } else { Ok(()) }
     }
 }
 

@@ -21,7 +21,8 @@ use std::collections::BTreeMap;
 use tonic::Request;
 use tonic::transport::Channel;
 
-const USERS: [&str; 4] = ["root", "ann", "bob", "cert"];
+const WITHOUT_PASSWORD: &str = "cert";
+const USERS: [&str; 4] = ["root", "ann", "bob", WITHOUT_PASSWORD];
 const ROLES: [&str; 4] = ["root", "reader", "writer", "nobody"];
 const PASSWORDS: [&str; 2] = ["one", "two"];
 const KEYS: [&str; 7] = ["a", "a/1", "b", "b/1", "c", "d", "z"];
@@ -145,16 +146,19 @@ impl Generator {
             1..4 => Op::Enable,
             4..18 => Op::Login(self.pick(&USERS), self.pick(&PASSWORDS)),
             18..22 => {
-                let no_password = self.chance(4);
+                let name = self.user();
+                let no_password = name == WITHOUT_PASSWORD;
                 let options = Some(UserAddOptions { no_password });
                 let password = if no_password { String::new() } else { self.pick(&PASSWORDS).to_owned() };
-                Op::UserAdd(AuthUserAddRequest { name: self.user(), password, options, ..Default::default() })
+                Op::UserAdd(AuthUserAddRequest { name, password, options, ..Default::default() })
             }
             22 => Op::UserDelete(AuthUserDeleteRequest { name: self.user() }),
             23..26 => Op::UserGet(AuthUserGetRequest { name: self.user() }),
             26 => Op::UserList,
             27..29 => {
-                let (name, password) = (self.user(), self.pick(&PASSWORDS).to_owned());
+                // For a user without a password, etcd reports success and changes nothing. Quorate refuses.
+                let name = self.user().replace(WITHOUT_PASSWORD, "nobody");
+                let password = self.pick(&PASSWORDS).to_owned();
                 Op::ChangePassword(AuthUserChangePasswordRequest { name, password, ..Default::default() })
             }
             29..35 => Op::GrantRole(AuthUserGrantRoleRequest { user: self.user(), role: self.role() }),
