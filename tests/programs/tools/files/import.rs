@@ -189,7 +189,7 @@ fn a_file_whose_lists_cannot_all_be_checked_is_not_called_equal() {
     let setup = Setup::new(&[]);
     setup.ok("put p/z/0 left");
     let lists = String::from_iter((0..9000).map(|number| format!("{number:a>900}: []\n")));
-    setup.write("many.yaml", &format!("k: v\n{lists}z: []"));
+    setup.write("many.yaml", format!("k: v\n{lists}z: []"));
     setup.ok("put p/k v");
     setup.fails("import p/ many.yaml --dry-run", 3, "too many lists");
     assert_eq!(setup.run("import p/ many.yaml --dry-run --prune").0, 10);

@@ -193,7 +193,8 @@ fn one_member_gets_the_writes_of_the_log_beside_the_database() {
     for (snapshot_index, commit, is_running) in [(0, 7, false), (0, 6, false), (4, 6, false), (4, 7, true)] {
         let disk = empty_dir();
         history.write_log(&disk, snapshot_index, commit);
-        let _running = Some(history.up_to(4).write_database(&disk)).filter(|_| is_running);
+        let open_database = history.up_to(4).write_database(&disk);
+        let _running = is_running.then_some(open_database);
         let source = read(&disk, DB);
         let restored = restore(&for_one_member(&disk)).unwrap();
         assert_eq!((restored.log_entries, restored.warnings.len()), (3, usize::from(is_running)));
