@@ -14,7 +14,7 @@ use state::command::AuthCommand;
 use wal::{SnapFiles, WalError, layout};
 
 use super::ToolError;
-use super::member_log::MemberLog;
+use super::member_log::{MemberLog, Replay};
 use crate::boot::skipped;
 
 const LOG_IS_ELSEWHERE: &str = "the log of this member is elsewhere. Unless the member has stopped cleanly, the log may have \
@@ -49,7 +49,8 @@ impl LogBeside {
     pub fn read(disk: &Arc<dyn Disk>, db: &Path) -> LogBeside {
         let Some(member_dir) = member_with_log(disk.as_ref(), db) else {
             let is_of_quorate = |dir: &PathBuf| disk.exists(&dir.join(layout::CHECKSUMS.text)).unwrap_or(false);
-            let is_elsewhere = members_of(disk.as_ref(), db).iter().any(is_of_quorate);
+            let is_of_member = |dir: &PathBuf| dir.ends_with(layout::MEMBER.text) || is_of_quorate(dir);
+            let is_elsewhere = members_of(disk.as_ref(), db).iter().any(is_of_member);
             return if is_elsewhere { LogBeside::Elsewhere } else { LogBeside::None };
         };
         let files = SnapFiles::new(disk.clone(), &member_dir.join(layout::SNAP.text));
@@ -79,7 +80,16 @@ impl LogBeside {
         if member_count > 1 {
             return Err(refusal("all members must get the same data".to_owned()));
         }
+        let has_several_voters = |replay: &Replay<'_>| replay.state.members().voters().count() > 1;
+        let had_several_voters = has_several_voters(&replay);
         let entries = replay.apply().map_err(not_applied)?;
+        // What the only voter has in its log is committed. Among several, a later leader may have dropped it.
+        let committed_index = log.contents.hard_state.commit.max(applied_index);
+        if (had_several_voters || has_several_voters(&replay))
+            && has_writes_after(&log.contents.entries, committed_index)
+        {
+            return Err(refusal("the last of them may have been acknowledged, or may have failed".to_owned()));
+        }
         replay.commit()?;
         Ok(CatchUp { entries, warning: None })
     }

@@ -1,7 +1,7 @@
 //! Applies a member's log to a copy of its database.
 //!
 //! Entries after the commit index are applied too, as a new leader would apply them. A member records its commit index
-//! only after it has responded, so they may have been acknowledged.
+//! only after it has responded, so they may have been acknowledged. The caller must judge whether it can risk that.
 
 use std::path::Path;
 use std::sync::Arc;

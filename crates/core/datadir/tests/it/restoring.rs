@@ -180,6 +180,8 @@ fn the_advice_about_the_log_fits_where_it_is() {
     assert!(lag("/copy/snap/db").unwrap().starts_with("the log of this member is elsewhere"));
     disk.remove_file(Path::new("/copy/checksums")).unwrap();
     assert_eq!(lag("/copy/snap/db"), None);
+    disk.rename(Path::new("/copy"), Path::new("/member")).unwrap();
+    assert!(lag("/member/snap/db").unwrap().starts_with("the log of this member is elsewhere"));
 }
 
 fn for_one_member(disk: &MemDisk) -> RestoreOptions {
@@ -201,6 +203,23 @@ fn one_member_gets_the_writes_of_the_log_beside_the_database() {
         assert_eq!(value_of_b(&disk), "acknowledged");
         assert_eq!(restored_state(&disk).image().revision(), 7);
         assert!(read(&disk, DB) == source, "the source must not change");
+    }
+}
+
+#[test]
+fn a_write_that_another_leader_may_have_dropped_is_not_restored_unasked() {
+    let history = History::founded_by(&[1, 2, 3]).put("b", "old").put("b", "committed").delete("b");
+    for (commit, is_refused) in [(5, true), (6, false)] {
+        let disk = empty_dir();
+        history.write_log(&disk, 0, commit);
+        history.up_to(4).write_database(&disk);
+        let refusal = restore(&for_one_member(&disk)).err().map(|error| error.to_string());
+        assert_eq!(
+            refusal.as_ref().map(|text| text.ends_with("or may have failed")),
+            is_refused.then_some(true),
+            "{refusal:?}"
+        );
+        assert_eq!(disk.exists(Path::new("/new")).unwrap(), !is_refused);
     }
 }
 
