@@ -142,7 +142,10 @@ fn of_boot(error: &BootError) -> &'static str {
         PeerUrlsInvalid { .. } => {
             "Run `etcdctl member add` first, and use exactly the --initial-cluster that it prints."
         }
-        Incompatible => "Run a release that fits the cluster's version, or set --compat-version (docs/upgrading.md).",
+        Incompatible => {
+            "Run a release that fits the cluster's version, or correct --compat-version (docs/upgrading.md). The packages \
+             set it as ETCD_COMPAT_VERSION in /etc/etcd/compat.conf; remove that file if the cluster is newer."
+        }
         TooManyLearners => "Promote or remove a learner, or raise --max-learners.",
         Removed | ForcedAfterRemoval { .. } => "Keep the directory, and run `etcdutl recover` on it.",
         UnfinishedRestore { .. } => "Run the restore or backup again.",

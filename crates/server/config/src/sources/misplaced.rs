@@ -2,6 +2,8 @@
 //! the wrong group or slightly misspelled. etcd ignores them all. Quorate refuses to start if that would leave the member
 //! more open, or would separate it from its data, its cluster or its backup.
 
+use std::collections::BTreeSet;
+
 use super::yaml::{self, Tree};
 use crate::flags;
 use crate::flags::settings::Settings;
@@ -30,7 +32,7 @@ const GUARDED: [(usize, Matters, &[&str]); 21] = [
     (flags::PEER_TRUSTED_CA_FILE.index, Matters::WithPeerTls, &["peer-ca-file"]),
     (flags::PEER_CA_FILE.index, Matters::WithPeerTls, &[]),
     (flags::PEER_CRL_FILE.index, Matters::WithPeerTls, &[]),
-    (flags::PEER_CERT_ALLOWED_CN.index, Matters::WithPeerTls, &["peer-allowed-cn"]),
+    (flags::PEER_CERT_ALLOWED_CN.index, Matters::WithPeerTls, &["peer-allowed-cn", "allowed-cn"]),
     (flags::PEER_CERT_ALLOWED_HOSTNAME.index, Matters::WithPeerTls, &["peer-allowed-hostname"]),
     (flags::CIPHER_SUITES.index, Matters::WithAnyTls, &["peer-cipher-suites"]),
     (flags::TLS_MIN_VERSION.index, Matters::WithAnyTls, &["peer-tls-min-version"]),
@@ -83,11 +85,20 @@ pub fn in_variables(variables: &[(String, String)], has_effect: impl Fn(usize) -
 /// Looks at all documents, and also at keys that a later one overrides.
 pub fn in_file(text: &str) -> Vec<Given> {
     let mut found = Vec::new();
-    for (key, tree) in yaml::documents(text).iter().flat_map(entries) {
-        found.extend(given(key, tree, ""));
+    // The group whose keys may have lost their indentation. Both groups have keys of the same names.
+    let mut group_above = "";
+    let documents = yaml::documents(text);
+    for (key, tree) in documents.iter().flat_map(entries) {
+        found.extend(given(key, tree, "", format!("the key {key}")));
         // Other groups, such as that of discovery, have keys of the same names for other purposes.
         if ["transport", "secur"].iter().any(|part| key.to_ascii_lowercase().contains(part)) {
-            found.extend(entries(tree).iter().filter_map(|(inner, tree)| given(inner, tree, key)));
+            let inner = |(inner, tree): &(String, Tree)| given(inner, tree, key, format!("the key {key}.{inner}"));
+            found.extend(entries(tree).iter().filter_map(inner));
+            group_above = key;
+        } else if FLAGS.iter().any(|flag| flag.file_path().is_some_and(|path| path == [key.as_str()])) {
+            group_above = "";
+        } else if is_of_peers(group_above) {
+            found.extend(given(key, tree, group_above, format!("the key {key} after {group_above}")));
         }
     }
     found
@@ -118,7 +129,8 @@ pub fn refusals(given: impl IntoIterator<Item = Given>, in_effect: &Settings, ha
     let sentence = |given: Given| {
         format!("{} has no effect where it stands; set {} in the file, or remove it", given.origin, key_of(given.index))
     };
-    given.into_iter().filter(is_missed).map(sentence).collect()
+    let mut named = BTreeSet::new();
+    given.into_iter().filter(is_missed).filter(|given| named.insert(given.index)).map(sentence).collect()
 }
 
 /// Whether a value is neither empty, false, a wildcard nor the default.
@@ -138,16 +150,18 @@ fn entries(tree: &Tree) -> &[(String, Tree)] {
 }
 
 /// The guarded setting that a key in this group is meant as, with its value. One typo is allowed.
-fn given(key: &str, tree: &Tree, group: &str) -> Option<Given> {
+fn given(key: &str, tree: &Tree, group: &str, origin: String) -> Option<Given> {
     let name = key.to_ascii_lowercase().replace('_', "-");
     let name = name.trim_start_matches('-').trim_start_matches("etcd-");
-    let is_of_peers = group.to_ascii_lowercase().contains("peer") && !name.starts_with("peer-");
-    let name = if is_of_peers { format!("peer-{name}") } else { name.to_owned() };
+    let name = if is_of_peers(group) && !name.starts_with("peer-") { format!("peer-{name}") } else { name.to_owned() };
     let is_meant = |known: &&str| strsim::osa_distance(known, &name) <= 1;
     let (index, ..) =
         GUARDED.iter().find(|(index, _, others)| is_meant(&FLAGS[*index].name) || others.iter().any(is_meant))?;
-    let path = if group.is_empty() { key.to_owned() } else { format!("{group}.{key}") };
-    Some(Given { index: *index, value: text_of(tree), origin: format!("the key {path}") })
+    Some(Given { index: *index, value: text_of(tree), origin })
+}
+
+fn is_of_peers(group: &str) -> bool {
+    group.to_ascii_lowercase().contains("peer")
 }
 
 fn text_of(tree: &Tree) -> String {
