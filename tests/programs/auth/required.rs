@@ -64,6 +64,7 @@ async fn requests_wait_on_every_interface_while_probes_are_answered() {
 /// Runs in a network namespace of its own, and makes a second one for the other machine.
 const SCRIPT_OF_AN_IMAGE: &str = r#"
     ip link set lo up
+    echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
     unshare --net sleep 600 & other=$!
     ETCD_ENABLE_AUTH=true etcd --bcrypt-cost=4 --listen-client-urls=http://0.0.0.0:2379 \
         --advertise-client-urls=http://10.0.0.1:2379 2>member.log & member=$!

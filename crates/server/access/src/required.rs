@@ -4,7 +4,7 @@
 use member::handle::MemberHandle;
 use proto::calls::{Method, Privilege};
 use proto::errors::ClientError;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 /// Whether a call from `remote` must wait for [`authentication_on`].
 ///
@@ -41,8 +41,12 @@ fn is_held(handle: &MemberHandle, remote: Option<SocketAddr>) -> bool {
     auth.is_awaited() && (auth.is_enabled_by_member || remote.is_some_and(is_other_machine))
 }
 
-/// A script may call the member by its advertised address. A socket can be bound only to an address of this machine.
+/// A script may call the member by its advertised address. Only the route to an address of this machine starts at that
+/// address. Whether a socket can be bound to it proves nothing, because of `ip_nonlocal_bind`.
 fn is_other_machine(mut remote: SocketAddr) -> bool {
-    remote.set_port(0);
-    !remote.ip().is_loopback() && UdpSocket::bind(remote).is_err()
+    remote.set_ip(remote.ip().to_canonical());
+    let any: IpAddr = if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    // Connecting a UDP socket sends nothing.
+    let source = || UdpSocket::bind((any, 0)).and_then(|socket| socket.connect(remote).and(socket.local_addr()));
+    !remote.ip().is_loopback() && !source().is_ok_and(|source| source.ip() == remote.ip())
 }
