@@ -4,6 +4,7 @@ use crate::common::{Server, etcdctl, until};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use testkit::TempDir;
+use testkit::ports::free_ports;
 
 /// Whether `member ready` agrees, once it has checked everything.
 async fn verdict(server: &Server) -> Result<String, String> {
@@ -55,4 +56,29 @@ async fn damage_in_the_middle_of_the_log_is_found_before_the_scrub_comes() {
     server.stop();
     let server = Server::start(&data, &[]).await;
     assert_eq!(etcdctl(server.port, &["get", "k"]), Ok("k\nlater\n".to_owned()));
+}
+
+#[tokio::test]
+async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_the_data() {
+    let scratch = TempDir::new("next-start-file");
+    let (data, file, port) = (scratch.path().join("data"), scratch.path().join("etcd.yml"), free_ports(2));
+    let (client, peer) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
+    let urls = format!("listen-client-urls: {client}\nadvertise-client-urls: {client}\nlisten-peer-urls: {peer}");
+    let write =
+        |more: &str| fs::write(&file, format!("data-dir: {}\n{urls}\n{more}", data.display())).expect("written");
+    let sound = "host-whitelist: 127.0.0.1\nauto-repair: false";
+    write(sound);
+    let flags = ["--config-file", file.to_str().expect("text"), "--host-whitelist=127.0.0.1"];
+    let mut server = Server::spawn(&data, port, &flags);
+    server.ready().await;
+    server.writes("set initial cluster version").await;
+    for changed in ["", &format!("{sound}\ncompat-version: '3.5'")] {
+        assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
+        write(changed);
+        assert!(verdict(&server).await.expect_err(changed).contains("a start would refuse its content"));
+        write(sound);
+    }
+    fs::remove_file(data.join("member/snap/db")).expect("removed");
+    let refusal = verdict(&server).await.expect_err("no repair brings the database back");
+    assert!(refusal.contains("member/snap/db"), "{refusal}");
 }

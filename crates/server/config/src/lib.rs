@@ -48,7 +48,9 @@ pub use flags::redact::redacted_args;
 pub use flags::table;
 pub use gates::{Gate, Gates, Maturity};
 pub use gotext::{Url, format_duration, parse_duration};
-pub use load::{Failure, Loaded, NoFiles, Notice, Severity, Source, from_text, go_io_text, load, unknown_keys};
+pub use load::{
+    Failure, Loaded, NoFiles, Notice, Severity, Source, dry_run, from_text, go_io_text, load, unknown_keys,
+};
 pub use number::quote;
 pub use overload::{MemoryBudget, OverloadAction, OverloadConfig};
 pub use prefix_metrics::{PrefixMetricsConfig, ShowPrefixes};

@@ -129,7 +129,17 @@ pub fn load(
 
 /// What a start with a configuration file of this text would use, or why it would fail.
 pub fn from_text(text: &str) -> Result<Box<Config>, String> {
-    struct DryRun<'a>(&'a str);
+    dry_run(text, &["--config-file=etcd.yml".to_owned()], &[], None)
+}
+
+/// Like [`from_text`], for a start with these arguments and variables, on a directory with this cluster version.
+pub fn dry_run(
+    text: &str,
+    args: &[String],
+    variables: &[(String, String)],
+    version: Option<Version>,
+) -> Result<Box<Config>, String> {
+    struct DryRun<'a>(&'a str, Option<Version>);
 
     impl Source for DryRun<'_> {
         fn read(&mut self, _: &str) -> io::Result<String> {
@@ -139,9 +149,13 @@ pub fn from_text(text: &str) -> Result<Box<Config>, String> {
         fn open_log(&mut self, _: &LogConfig) -> Result<(), ConfigError> {
             Ok(())
         }
+
+        fn stored_version(&mut self, _: &MemberDir) -> Option<Version> {
+            self.1
+        }
     }
 
-    match load(&["--config-file=etcd.yml".to_owned()], &[], &mut DryRun(text)).1 {
+    match load(args, variables, &mut DryRun(text, version)).1 {
         Ok(Loaded::Run(config, _)) => Ok(config),
         Ok(Loaded::Help | Loaded::Version) => unreachable!("only flags ask for these"),
         Err(Failure::Usage(line) | Failure::Plain(line) | Failure::Panic(line)) => Err(line),

@@ -3,10 +3,12 @@
 use archivestore::KeySource;
 use config::{ArchiveConfig, AuditOutput, Config};
 use member::archiver::SharedArchiveState;
-use member::startup::options::member_dir;
+use member::startup::options::{member_dir, version};
 use nonpoison::Mutex;
 use proto::quoratepb::UnusableFile;
 use rustix::fs::{Access, AtFlags, CWD};
+use state::{StateReader, Version};
+use std::ffi::OsString;
 use std::io;
 use std::net::{IpAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ const STREAMS: [&str; 4] = ["default", "stderr", "stdout", "systemd/journal"];
 /// The start of this process.
 pub struct Start {
     config: Config,
+    state: StateReader,
     /// Files that were unusable at this start. It succeeded without them, so they are not checked.
     unusable_at_start: Vec<PathBuf>,
     archive: Option<Arc<SharedArchiveState>>,
@@ -48,18 +51,19 @@ type Input = (&'static str, PathBuf, Check);
 type Check = fn(&Path) -> io::Result<()>;
 
 impl Start {
-    pub fn new(config: &Config, archive: Option<Arc<SharedArchiveState>>) -> Start {
+    pub fn new(config: &Config, state: StateReader, archive: Option<Arc<SharedArchiveState>>) -> Start {
         // A pipe, such as that of a process substitution, can be read only once.
         let config = Config { file: config.file.clone().filter(|path| path.is_file()), ..config.clone() };
         let is_excused = |(_, path, check): &Input| !path.is_file() || check(path).is_err();
         let unusable_at_start = inputs(&config).into_iter().filter(is_excused).map(|(_, path, _)| path).collect();
-        Start { accepted_credentials: Mutex::new(credentials(&config)), config, unusable_at_start, archive }
+        Start { accepted_credentials: Mutex::new(credentials(&config)), config, state, unusable_at_start, archive }
     }
 
     pub fn next(&self) -> NextStart {
         let (mut found, mut reread) = (Vec::new(), None);
         if let Some(file) = &self.config.file {
-            let outcome = read_configuration(file).and_then(|config| self.check_directories(reread.insert(config)));
+            let outcome = read_configuration(file, self.state.view().versions().cluster)
+                .and_then(|config| self.check_directories(reread.insert(config)));
             found.extend(unusable("--config-file", file, outcome));
         }
         let config = reread.as_deref().unwrap_or(&self.config);
@@ -171,10 +175,12 @@ pub fn unusable(setting: &str, path: &Path, outcome: io::Result<()>) -> Option<U
 
 /// The files that a start opens, without certificates and their keys.
 fn inputs(config: &Config) -> Vec<Input> {
+    // A start replaces a missing database only by a repair.
+    let check_database: Check = if config.automation.repairs_itself { check_creatable } else { check_writable };
     let mut all = vec![
         input("--client-crl-file", &config.client_tls.crl, check_revocations),
         input("--peer-crl-file", &config.peer_tls.crl, check_revocations),
-        input("the database", member_dir(config).db(), check_creatable),
+        input("the database", member_dir(config).db(), check_database),
     ];
     let password = config.automation.root_password_file.iter();
     all.extend(password.map(|path| input("--root-password-file", path, check_password)));
@@ -254,10 +260,15 @@ fn lost_address(config: &Config) -> Option<UnusableFile> {
     })
 }
 
-fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
+/// Flags and variables beside the file can stop a start too, so those of this process count.
+fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Result<Box<Config>> {
+    let text_of = |word: OsString| word.to_string_lossy().into_owned();
+    let args = Vec::from_iter(std::env::args_os().skip(1).map(text_of));
+    let variables = Vec::from_iter(std::env::vars_os().map(|(name, value)| (text_of(name), text_of(value))));
     let text = gotext::decode_text(std::fs::read(file)?).ok();
-    let config =
-        text.and_then(|text| config::from_text(&text).ok()).filter(|config| config::check_start(config).is_ok());
+    let config = text.and_then(|text| config::dry_run(&text, &args, &variables, cluster_version).ok());
+    let fits_data = |config: &Config| cluster_version <= Some(version(config.compat_version));
+    let config = config.filter(|config| config::check_start(config).is_ok() && fits_data(config));
     // The reason may quote a secret from the file.
     config.ok_or_else(|| io::Error::other(REFUSED))
 }
