@@ -226,6 +226,8 @@ pub struct AppliedBatch {
     pub has_alarm: bool,
     /// Whether there are v2 keys with a TTL.
     pub v2_ttl_keys: bool,
+    /// Whether there are keys or users of the v2 API.
+    pub has_v2_data: bool,
     /// The index of the last entry of the v2 API that this process has applied; 0 if there was none.
     pub last_v2_index: u64,
     /// The compacted revision of the store after the batch.

@@ -27,6 +27,7 @@ use bytes::Bytes;
 use mvcc::EventBatch;
 use proto::raftpb::{Entry, Message, Snapshot};
 use state::auth::password::HashJob;
+use state::v2::{AUTH_PREFIX, KEYS_PREFIX};
 use state::{ApplyError, ApplyResponse, Effect, ResponseMode, State, StateOptions, Version};
 use wal::{MemberDir, SnapFiles};
 
@@ -423,6 +424,7 @@ fn fill_applied(applied: &mut AppliedBatch, state: &State, view: &state::StateVi
     applied.compact_revision = view.compact_revision();
     applied.has_alarm = !view.alarms().is_empty();
     applied.v2_ttl_keys = state.has_v2_ttl_keys();
+    applied.has_v2_data = [KEYS_PREFIX, AUTH_PREFIX].iter().any(|prefix| !state.v2_view().is_empty_below(prefix));
     applied.auth_revision = view.auth().is_enabled().then(|| view.auth().revision());
     if with_members {
         applied.members = Some(Arc::new(view.members().to_proto()));

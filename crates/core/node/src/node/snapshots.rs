@@ -117,6 +117,13 @@ impl Snapshots {
     }
 
     fn begin_transfer(&mut self, cx: &mut Context, message: Message) {
+        if super::v2_support::would_exit_on_snapshot(cx, message.to) {
+            tracing::error!(
+                "remote-peer-id" = %format_args!("{:x}", message.to),
+                "a member stays behind, because etcd 3.6 can't take the cluster's v2 keys; switch it to Quorate, or remove it"
+            );
+            return self.transfer_ended(cx, message.to, true);
+        }
         self.backlogs.begin(&message, cx.now);
         cx.emit(Action::SendSnapshot(Box::new(message)));
     }

@@ -86,3 +86,9 @@ pub(super) fn drop_v2_entries(cx: &mut Context) {
         cx.core.compact(cx.applied.index.saturating_sub(last), 0);
     }
 }
+
+/// Whether a snapshot would end this peer. etcd 3.6 exits if one has v2 keys or users, and again at each start, while
+/// etcd 3.7 ignores them. Without them, the member would lack them in silence if it changed to Quorate later.
+pub(super) fn would_exit_on_snapshot(cx: &Context, peer: u64) -> bool {
+    cx.applied.has_v2_data && members_without_v2(cx).any(|lack| lack.id == peer && lack.version == Version::V3_6)
+}
