@@ -52,6 +52,12 @@ async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
     assert!(ended.contains("required revision has been compacted"), "{ended}");
 
     cluster.take(2).kill();
+    std::fs::remove_dir_all(cluster.data(2)).expect("removed");
+    cluster.start(2, "new", &cluster.names(3));
+    let mut empty = cluster.take(2);
+    assert_eq!(empty.ended().await.code(), Some(1));
+    assert!(empty.log().contains("Start with --initial-cluster-state existing"), "{}", empty.log());
+
     restore(&cluster, 2, "etcdutl", &[]);
     cluster.restart(2).await;
     cluster.put(2, "k", "new").await.expect("put");

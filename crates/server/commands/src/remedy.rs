@@ -128,6 +128,9 @@ fn of_boot(error: &BootError) -> &'static str {
             "Point --data-dir at this member's data. If that is lost, run `etcdctl member remove` and `etcdctl member add`, \
              and start it with the settings that this prints."
         }
+        ExpectedByOtherCluster { .. } => {
+            "Start with --initial-cluster-state existing, and with the same --initial-cluster as the other members."
+        }
         AddedToExisting { .. } => {
             "Start with --initial-cluster-state existing, and the other settings that `etcdctl member add` has printed. If the \
              data directory has files already, move it away first."

@@ -47,7 +47,16 @@ impl NewCluster {
         let has_started = |member: &Member| !member.client_urls.is_empty();
         if let Some(known) = answer.iter().find(|member| member.id == self.member_id) {
             // It has lost its data, and a new start could vote again in a term in which it has already voted.
-            return if has_started(known) { Err(BootError::AlreadyBootstrapped { member: known.id }) } else { Ok(()) };
+            if has_started(known) {
+                return Err(BootError::AlreadyBootstrapped { member: known.id });
+            }
+            // That cluster was restored, or founded with another list of members.
+            let is_other_cluster = ![0, self.cluster_id].contains(&cluster_id) && answer.iter().any(has_started);
+            return if is_other_cluster {
+                Err(BootError::ExpectedByOtherCluster { cluster: cluster_id })
+            } else {
+                Ok(())
+            };
         }
         // The others may be starting with wrong flags, which can still be corrected.
         if !answer.iter().any(has_started) {

@@ -41,6 +41,10 @@ pub enum BootError {
          one of a new cluster"
     )]
     AddedToExisting { member: u64 },
+    #[error(
+        "cluster ID mismatch: the running cluster {cluster:x} waits for this member, but it was started as one of a new cluster"
+    )]
+    ExpectedByOtherCluster { cluster: u64 },
     /// The member has no data of the cluster, and its ID is that of a removed one.
     #[error("member {member:x} can never join: the member has been permanently removed from the cluster")]
     RemovedBeforeJoining { member: u64 },
