@@ -36,6 +36,8 @@ pub struct BackupOptions {
     pub backup_wal_dir: Option<PathBuf>,
     /// Whether to copy v3 keys. The member must then not be running.
     pub with_v3: bool,
+    /// Whether a copy without any key is wanted, if the member has only v3 keys.
+    pub may_be_empty: bool,
     /// Added to the revision of the source, whose history then counts as compacted. 0 keeps both.
     pub bump_revision: i64,
     /// New, unique ids for the member and its cluster.
@@ -160,7 +162,7 @@ fn database_without_keys(
         state::command::decode(entry).is_ok_and(|decoded| matches!(decoded.command, Command::Put(_) | Command::Txn(_)))
     };
     let may_have_v3_keys = !matches!(revision, Ok(1)) || log.contents.entries.iter().any(is_v3_write);
-    if may_have_v3_keys && !has_v2_keys(options, log, &to.db_tmp(0))? {
+    if may_have_v3_keys && !options.may_be_empty && !has_v2_keys(options, log, &to.db_tmp(0))? {
         return Err(revision.err().unwrap_or(ToolError::OnlyV3Keys));
     }
     empty_database(options, &to.db(), log.contents.hard_state.commit)?;

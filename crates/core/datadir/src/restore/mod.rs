@@ -65,7 +65,7 @@ pub enum ToolError {
     LogIsAhead { member_dir: PathBuf, why: String },
     #[error(
         "the member has only keys of the v3 API, so the copy would be empty; use `etcdctl snapshot save`, or stop the \
-         member and add --with-v3"
+         member and add --with-v3; with --with-v3=false, the copy is made all the same"
     )]
     OnlyV3Keys,
     #[error("another process holds {}", path.display())]

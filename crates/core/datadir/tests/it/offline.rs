@@ -138,6 +138,7 @@ fn backup_options(disk: &MemDisk, with_v3: bool) -> BackupOptions {
         backup_dir: "/copy".into(),
         backup_wal_dir: None,
         with_v3,
+        may_be_empty: false,
         bump_revision: 0,
         node_id: 7,
         cluster_id: 8,
@@ -221,4 +222,11 @@ fn a_backup_keeps_the_snapshot_and_what_others_have_put_into_its_target() {
     write(&disk, "/copy/unfinished-restore", b"");
     back_up(&disk, false).unwrap();
     assert_eq!(disk.list(Path::new("/copy")).unwrap(), ["member"]);
+}
+
+#[test]
+fn a_backup_without_any_key_is_made_only_on_request() {
+    let disk = five_entries().directory(5, 5);
+    assert!(matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys)));
+    backup(&BackupOptions { may_be_empty: true, ..backup_options(&disk, false) }).unwrap();
 }

@@ -186,6 +186,7 @@ fn a_backup_begins_a_cluster_of_its_own() {
             backup_dir: dir.into(),
             backup_wal_dir: None,
             with_v3,
+            may_be_empty: false,
             bump_revision: 1000,
             node_id: 7,
             cluster_id: 8,

@@ -50,6 +50,7 @@ pub fn run(invocation: &Invocation) -> Result<(), Exit> {
         backup_dir: needed(BACKUP_DIR)?,
         backup_wal_dir: path(BACKUP_WAL_DIR),
         with_v3: invocation.flags.get(WITH_V3),
+        may_be_empty: invocation.flags.is_given(WITH_V3),
         bump_revision: bump_revision.map_err(|_| Exit::bad_args("--bump-revision is too large"))?,
         node_id: new_id(),
         cluster_id: new_id(),

@@ -18,7 +18,8 @@ pub(super) async fn check(ctx: &Context, endpoint: &str, revision: Option<i64>, 
     }
     if revision == Some(1) {
         return Err(Exit::error(format!(
-            "the snapshot is empty, because the cluster has only keys of the v2 API; {ADVICE}"
+            "the snapshot was saved, but is empty, because the cluster has only keys of the v2 API; {ADVICE}, \
+             or add --consistency=s to accept such a file"
         )));
     }
     if may_warn {
