@@ -98,3 +98,12 @@ async fn a_secure_metrics_url_without_a_certificate_names_the_flags() {
     assert_eq!(server.ended().await.code(), Some(1));
     assert!(server.log().contains("(--cert-file, --key-file) must be provided for metrics"), "{}", server.log());
 }
+
+#[tokio::test]
+async fn an_empty_variable_of_a_script_is_no_surplus_argument() {
+    let scratch = TempDir::new("empty-argument");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let members = etcdctl(server.port, &["member", "list"]).expect("a list");
+    assert_eq!(etcdctl(server.port, &["", "member", "list", ""]), Ok(members));
+    assert!(etcdctl(server.port, &["put", "k", "", "v"]).expect_err("a surplus").contains("at most 2 arguments"));
+}

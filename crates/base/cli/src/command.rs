@@ -92,10 +92,10 @@ impl Command {
         run: None,
     };
 
-    /// Fails if `count` is more than [`PositionalArgs::AtMost`] allows. The message quotes no argument, because that
-    /// may be a part of a secret.
-    pub fn refuse_surplus(&self, count: usize) -> Result<(), String> {
-        let name = self.name;
+    /// Fails if there are more arguments than [`PositionalArgs::AtMost`] allows. The message quotes none, because it may
+    /// be a part of a secret. Empty ones at the end don't count: scripts pass them for variables without a value.
+    pub fn refuse_surplus(&self, args: &[Vec<u8>]) -> Result<(), String> {
+        let (name, count) = (self.name, args.iter().rposition(|arg| !arg.is_empty()).map_or(0, |last| last + 1));
         match self.args {
             PositionalArgs::AtMost(0) if count > 0 => Err(format!("{name} accepts no arguments, but got {count}")),
             PositionalArgs::AtMost(max) if count > max => {

@@ -120,7 +120,7 @@ pub fn dispatch(program: &'static Program, args: Vec<Vec<u8>>) -> Result<(), Exi
     if let Some(text) = parse::check_arguments(&path, &parsed) {
         return Err(usage_error(program, &text, &usage(program, &path)));
     }
-    command.refuse_surplus(parsed.args.len()).map_err(Exit::bad_args)?;
+    command.refuse_surplus(&parsed.args).map_err(Exit::bad_args)?;
     run(&Invocation { program, path, flags: parsed.values, args: parsed.args, before_dash: parsed.before_dash })
 }
 

@@ -54,7 +54,7 @@ pub fn dispatch(args: Vec<Vec<u8>>) -> Result<(), Exit> {
     match parse::parse(&PROGRAM, args) {
         Ok(CommandLine::Run(invocation)) => {
             let command = invocation.path[invocation.path.len() - 1];
-            command.refuse_surplus(invocation.args.len()).map_err(|text| usage_error(&text))?;
+            command.refuse_surplus(&invocation.args).map_err(|text| usage_error(&text))?;
             match command.run {
                 Some(run) => run(&invocation),
                 None => print(&help::help(&invocation.path)),

@@ -28,7 +28,7 @@ pub fn parse(line: &str) -> Result<RequestOp, Exit> {
         }
         invalid()
     })?;
-    command.refuse_surplus(parsed.args.len()).map_err(Exit::bad_args)?;
+    command.refuse_surplus(&parsed.args).map_err(Exit::bad_args)?;
     let request = request(command.name, &parsed.values, &parsed.args)?;
     Ok(RequestOp { request: Some(request.ok_or_else(invalid)?) })
 }
