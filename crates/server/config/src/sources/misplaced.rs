@@ -22,7 +22,9 @@ enum Matters {
 }
 
 /// The settings that must not get lost, with the other names that people give them.
-const GUARDED: [(usize, Matters, &[&str]); 21] = [
+const GUARDED: [(usize, Matters, &[&str]); 23] = [
+    (flags::LISTEN_CLIENT_URLS.index, Matters::Always, &[]),
+    (flags::LISTEN_PEER_URLS.index, Matters::Always, &[]),
     (flags::CLIENT_CERT_AUTH.index, Matters::WithClientTls, &[]),
     (flags::TRUSTED_CA_FILE.index, Matters::WithClientTls, &["ca-file"]),
     (flags::CA_FILE.index, Matters::WithClientTls, &[]),
@@ -133,8 +135,11 @@ pub fn refusals(given: impl IntoIterator<Item = Given>, in_effect: &Settings, ha
     given.into_iter().filter(is_missed).filter(|given| named.insert(given.index)).map(sentence).collect()
 }
 
-/// Whether a value is neither empty, false, a wildcard nor the default.
+/// Whether a value is neither empty, false, a wildcard nor the default. URLs to listen on count if they ask for TLS.
 fn asks_for_something(index: usize, value: &str) -> bool {
+    if [flags::LISTEN_CLIENT_URLS.index, flags::LISTEN_PEER_URLS.index].contains(&index) {
+        return gotext::Url::parse_list(value).is_ok_and(|urls| urls.iter().any(gotext::Url::is_tls));
+    }
     let is_lax = ["", "*", "0", "f", "false", "n", "no", "off"].contains(&value.trim().to_ascii_lowercase().as_str());
     !is_lax && !Settings::defaults().agrees(index, value)
 }

@@ -140,3 +140,13 @@ fn a_file_can_name_revocation_lists() {
     let config = start("client-crl-file: a\npeer-crl-file: b", &[], None).1.unwrap();
     assert_eq!((config.client_tls.crl, config.peer_tls.crl), ("a".into(), "b".into()));
 }
+
+#[test]
+fn tls_that_is_asked_for_beside_a_file_is_not_left_out() {
+    let refusal = |text: &str, word| start(text, &[word], None).1.err();
+    let error = refusal("", "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379").unwrap();
+    assert!(error.contains("set listen-client-urls in the file"), "{error}");
+    assert!(refusal("listen-peer-urls: http://0.0.0.0:2380", "--listen-peer-urls=https://0.0.0.0:2380").is_some());
+    assert_eq!(refusal("", "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379"), None);
+    assert_eq!(refusal(TLS, "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379"), None);
+}
