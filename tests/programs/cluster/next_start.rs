@@ -79,6 +79,7 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         write(sound);
     }
     fs::remove_file(data.join("member/snap/db")).expect("removed");
-    let refusal = verdict(&server).await.expect_err("no repair brings the database back");
-    assert!(refusal.contains("member/snap/db"), "{refusal}");
+    // The member also notices the loss by itself, and is then not even ready.
+    let refusal = etcdctl(server.port, &["member", "ready"]).expect_err("no repair brings the database back");
+    assert!(refusal.contains("member/snap/db") || refusal.contains("its data is damaged"), "{refusal}");
 }

@@ -58,6 +58,7 @@ async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
     assert_eq!(empty.ended().await.code(), Some(1));
     assert!(empty.log().contains("Start with --initial-cluster-state existing"), "{}", empty.log());
 
+    std::fs::create_dir_all(cluster.data(2)).expect("a directory to replace");
     restore(&cluster, 2, "etcdutl", &[]);
     cluster.restart(2).await;
     cluster.put(2, "k", "new").await.expect("put");

@@ -52,6 +52,6 @@ fn programs_without_a_command_show_their_help() {
         let (status, expected, _) = ended(words);
         assert!(status == Some(0) && expected.contains("Available Commands:\n  start"), "{expected}");
     }
-    let (status, _, error) = ended(&["gateway", "strat"]);
-    assert!(status == Some(1) && error.contains("unknown command \"strat\""), "{status:?}: {error}");
+    let typo = run(&["gateway", "strat"]);
+    assert!(typo.status.code() == Some(1) && typo.stderr.starts_with(b"Error: unknown command \"strat\""), "{typo:?}");
 }
