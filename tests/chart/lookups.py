@@ -130,6 +130,12 @@ def hooks_of_upgrades(_programs: Path, folder: Path) -> None:
     for replicas, weight in ((3, "-1"), (1, "1")):
         notes = run(*space.upgrade(f"replicas={replicas}"))
         expect(f"the check before scaling to {replicas}", (weight_of_check(), "IS OFF" in notes), ([weight], False))
+    for allows_unchecked in (False, True):
+        if allows_unchecked:
+            space.kubectl("annotate", "statefulset/etcd", "quorate/checks-all-")
+        run(*space.upgrade("replicas=3"))
+        hooks = run(HELM[4], "get", "hooks", "etcd", f"--namespace={space.name}")
+        expect("only members of an old release may stay unchecked", "--allow-unchecked" in hooks, allows_unchecked)
     expect("a warning without the check", "IS OFF" in run(*space.upgrade("hooks.check=false")), True)
 
 

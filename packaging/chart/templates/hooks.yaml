@@ -19,8 +19,12 @@ spec:
   activeDeadlineSeconds: 240
   {{- /* Members must answer clients, and be in touch with their peers. `endpoint health` would also refuse the upgrade that raises the
   quota after an alarm. */}}
-  {{- /* The running members may be of a release that can't check everything, and only this upgrade changes that. */}}
-  {{- $checks := dict "check" (list "endpoint" "status" "--cluster") "ready" (list "member" "ready" "--allow-unchecked") }}
+  {{- $ready := list "member" "ready" }}
+  {{- /* Members up to 0.4.0 can't check everything, and only this upgrade changes that. */}}
+  {{- if not (dig "metadata" "annotations" "quorate/checks-all" "" $running) }}
+  {{- $ready = append $ready "--allow-unchecked" }}
+  {{- end }}
+  {{- $checks := dict "check" (list "endpoint" "status" "--cluster") "ready" $ready }}
   {{- /* Two replicas may grow or shrink, and `member ready` refuses two voters below the size in either order. They have no failure to
   spare anyway, and the resize fails unless they work. From three voters on, missing ones don't count. */}}
   {{- if and (not $running) (eq (int .Values.replicas) 2) .Values.hooks.resize }}

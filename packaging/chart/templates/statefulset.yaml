@@ -16,7 +16,11 @@ data:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "quorate.metadata" (list . "") | nindent 2 }}
+metadata:
+  {{- include "quorate.metadata" (list . "") | nindent 2 }}
+  annotations:
+    # Tells the check before an upgrade that these members can make all its tests.
+    quorate/checks-all: "true"
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-headless
