@@ -113,7 +113,7 @@ export default function () {
     await choose("Leases");
     await tab.role("link", /b1$/).click();
     await tab.press("Revoke");
-    await tab.sees("its 1 key will be deleted");
+    await tab.sees("This deletes 1 key");
     await tab.press("Revoke");
     await tab.sees("Revoked lease");
     assert.deepEqual([await member.get("doomed"), await member.get("leased")], [undefined, undefined]);
