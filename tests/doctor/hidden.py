@@ -382,7 +382,7 @@ def credentials_of_the_archive_vanish(c: Cluster) -> None:
 def configuration_and_log_folder_spoil(c: Cluster) -> None:
     logs, file = c.folder / "logs", c.folder / "etcd.yaml"
     logs.mkdir()
-    settings: dict[str, object] = {"name": "m1", "log-outputs": ["stderr", f"{logs}/m1"]}
+    settings: dict[str, object] = {"name": "m1", "data-dir": "m1", "log-outputs": ["stderr", f"{logs}/m1"]}
     settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
     settings |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), c.peer_url(1))
     text = json.dumps(settings)
@@ -423,7 +423,7 @@ def certificate_ends_while_its_successor_waits_for_a_start(c: Cluster) -> None:
         file.write_text(json.dumps(settings | {"client-transport-security": tls}))
 
     file = c.folder / "etcd.yaml"
-    settings: dict[str, object] = {"name": "m1"}
+    settings: dict[str, object] = {"name": "m1", "data-dir": "m1"}
     settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
     settings |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), c.peer_url(1))
     configure("old", 5)
