@@ -77,7 +77,7 @@ const SCRIPT_OF_AN_IMAGE: &str = r#"
     export ETCDCTL_ENDPOINTS=10.0.0.1:2379
     etcdctl --dial-timeout=60s --command-timeout=60s put a secret
     remote etcdctl auth status
-    remote etcdctl --command-timeout=1s get a 2>&1 | tail -n 1
+    remote etcdctl --command-timeout=1s get a 2>&1 | grep -o 'ETCD_ENABLE_AUTH is set\|secret' | uniq
     etcdctl user add root:pw; etcdctl auth enable
     remote etcdctl --user=root:pw get a --print-value-only
 "#;
@@ -95,6 +95,6 @@ fn with_the_variable_alone_only_the_own_machine_is_served_until_it_has_switched_
     command.args(["--net", "sh", "-ec", SCRIPT_OF_AN_IMAGE]).env("PATH", path).current_dir(scratch.path());
     let output = command.output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(printed.contains("\nError: context deadline exceeded\nUser root created\n"), "{output:?}");
+    assert!(printed.contains("\nETCD_ENABLE_AUTH is set\nUser root created\n"), "{output:?}");
     assert!(printed.ends_with("Authentication Enabled\nsecret\n"), "{output:?}");
 }

@@ -214,6 +214,8 @@ client_errors! {
     Damaged, Unavailable, "etcdserver: the data of this member is damaged; use another member";
     /// Only in Quorate: the addresses of `--join` show that the member is not in the cluster that its clients mean.
     OtherCluster, Unavailable, "etcdserver: --join of this member leads to another cluster; run etcdctl doctor";
+    /// Only in Quorate: a lone `ETCD_ENABLE_AUTH` has asked for authentication, and nobody has switched it on yet.
+    AuthAwaited, Unavailable, "etcdserver: ETCD_ENABLE_AUTH is set, but authentication is off; run etcdctl auth enable on the member's machine, or unset the variable";
 }
 
 /// The `cancel_reason` of watches that could not be created.

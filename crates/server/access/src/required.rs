@@ -19,10 +19,14 @@ pub fn must_wait(handle: &MemberHandle, remote: Option<SocketAddr>, method: Meth
         }
 }
 
-/// Resolves once requests from `remote` may be served, usually at once. Fails if the member stops first.
+/// Resolves once requests from `remote` may be served, usually at once. Fails if the member stops first, or if it
+/// doesn't switch authentication on itself: then that may never happen.
 pub async fn authentication_on(handle: &MemberHandle, remote: Option<SocketAddr>) -> Result<(), ClientError> {
     if !is_held(handle, remote) {
         return Ok(());
+    }
+    if !handle.shared.auth.is_enabled_by_member {
+        return Err(ClientError::AuthAwaited);
     }
     let guard = &handle.shared.auth.guard;
     let mut changes = guard.epochs();

@@ -142,8 +142,8 @@ impl Console {
         }
         let remote = web::peer_of(request.extensions()).remote;
         // These endpoints read the member's state without a call that would wait.
-        if is_api && let Err(stopped) = access::required::authentication_on(&self.handle, remote).await {
-            return self.gateway.error(&member::failure::status(stopped));
+        if is_api && let Err(refusal) = access::required::authentication_on(&self.handle, remote).await {
+            return self.gateway.error(&member::failure::status(refusal));
         }
         let response = if path == snapshot::PATH && request.method() == Method::GET {
             snapshot::download(self, request).await

@@ -156,7 +156,7 @@ impl Services {
                 Box::pin(async move {
                     match access::required::authentication_on(&services.handle, call.peer().remote).await {
                         Ok(()) => services.admit(request, call).await,
-                        Err(stopped) => Ok(refused(member::failure::status(stopped), call)),
+                        Err(refusal) => Ok(refused(member::failure::status(refusal), call)),
                     }
                 })
             }

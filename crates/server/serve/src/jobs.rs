@@ -21,7 +21,7 @@ pub fn start(config: &Config, handle: &MemberHandle, autopilot: &Arc<AutopilotDr
     {
         transport.spawn(Box::pin(enable_auth(handle.clone(), password_file)));
     } else if handle.shared.auth.is_awaited() {
-        let message = "ETCD_ENABLE_AUTH is set, so requests from other machines wait until authentication is on";
+        let message = "ETCD_ENABLE_AUTH is set, so requests from other machines are refused until authentication is on";
         let remedy = "run `etcdctl auth enable` on this machine, set ETCD_ROOT_PASSWORD_FILE, or unset the variable";
         logging::warn(message, &[("remedy", remedy.into())]);
     }
