@@ -208,7 +208,7 @@ fn read(
     renamed_flags::apply(&mut settings, notices)?;
     let mut config =
         Config { file: (!path.is_empty()).then(|| path.clone().into()), ..build::config(&settings, path.is_empty())? };
-    config.automation.wants_auth |= path.is_empty() && wrappers.ask_for_auth;
+    config.automation.wants_auth |= wrappers.ask_for_auth;
     source.open_log(&config.log)?;
     validate::check(&settings, &config, notices)?;
     Ok(run(config, &quoted, source))

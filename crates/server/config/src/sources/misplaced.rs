@@ -84,26 +84,56 @@ pub fn in_variables(variables: &[(String, String)], has_effect: impl Fn(usize) -
     })
 }
 
-/// Looks at all documents, and also at keys that a later one overrides.
+/// Looks at all documents and all depths, and also at keys that a later one overrides.
 pub fn in_file(text: &str) -> Vec<Given> {
+    let documents = yaml::documents(text);
+    let all = Vec::from_iter(documents.iter().flat_map(|document| leaves(document, &[])));
+    let is_in_tls_group = |leaf: &Leaf<'_>| leaf.groups.iter().any(|group| has_part(group, &["transport", "secur"]));
+    // A group that is no setting may be a template, which an alias repeats.
+    let is_repeated = |leaf: &Leaf<'_>| {
+        all.iter().any(|other| other.key == leaf.key && other.value == leaf.value && is_in_tls_group(other))
+    };
     let mut found = Vec::new();
     // The group whose keys may have lost their indentation. Both groups have keys of the same names.
     let mut group_above = "";
-    let documents = yaml::documents(text);
-    for (key, tree) in documents.iter().flat_map(entries) {
-        found.extend(given(key, tree, "", format!("the key {key}")));
-        // Other groups, such as that of discovery, have keys of the same names for other purposes.
-        if ["transport", "secur"].iter().any(|part| key.to_ascii_lowercase().contains(part)) {
-            let inner = |(inner, tree): &(String, Tree)| given(inner, tree, key, format!("the key {key}.{inner}"));
-            found.extend(entries(tree).iter().filter_map(inner));
-            group_above = key;
-        } else if FLAGS.iter().any(|flag| flag.file_path().is_some_and(|path| path == [key.as_str()])) {
-            group_above = "";
+    for leaf in &all {
+        let Leaf { groups, key, value } = leaf;
+        // Discovery has keys of the same names for another purpose, and `x-` marks a template.
+        let is_foreign = groups.iter().any(|group| group.starts_with("x-") || has_part(group, &["discovery"]));
+        if is_foreign || (!groups.is_empty() && !is_in_tls_group(leaf) && is_repeated(leaf)) {
+            continue;
+        }
+        let side = groups.iter().rev().find(|group| has_part(group, &["peer", "client"])).copied().unwrap_or_default();
+        found.extend(given(key, value, side, format!("the key {}", [groups.as_slice(), &[*key]].concat().join("."))));
+        if !groups.is_empty() || FLAGS.iter().any(|flag| flag.file_path().is_some_and(|path| path == [*key])) {
+            group_above = side;
         } else if is_of_peers(group_above) {
-            found.extend(given(key, tree, group_above, format!("the key {key} after {group_above}")));
+            found.extend(given(key, value, group_above, format!("the key {key} after {group_above}")));
         }
     }
     found
+}
+
+/// A key that holds no further keys.
+struct Leaf<'a> {
+    /// The groups around it, the outermost first.
+    groups: Vec<&'a str>,
+    key: &'a str,
+    value: String,
+}
+
+/// A key with dots counts as groups, because people write it so.
+fn leaves<'a>(tree: &'a Tree, groups: &[&'a str]) -> Vec<Leaf<'a>> {
+    let Tree::Map(entries) = tree else { return Vec::new() };
+    let of_entry = |(key, tree): &'a (String, Tree)| {
+        let mut path = Vec::from_iter(groups.iter().copied().chain(key.split('.')));
+        if matches!(tree, Tree::Map(_)) {
+            return leaves(tree, &path);
+        }
+        let key = path.pop().unwrap_or_default();
+        vec![Leaf { groups: path, key, value: text_of(tree) }]
+    };
+    entries.iter().flat_map(of_entry).collect()
 }
 
 /// One sentence for each value whose loss forbids the start. `in_effect` are the settings of the file.
@@ -129,7 +159,7 @@ pub fn refusals(given: impl IntoIterator<Item = Given>, in_effect: &Settings, ha
             && GUARDED.iter().any(|guarded| guarded.0 == given.index && matters(guarded))
     };
     let sentence = |given: Given| {
-        format!("{} has no effect where it stands; set {} in the file, or remove it", given.origin, key_of(given.index))
+        format!("{} has no effect where it stands; set {}, or remove it", given.origin, place_of(given.index))
     };
     let mut named = BTreeSet::new();
     given.into_iter().filter(is_missed).filter(|given| named.insert(given.index)).map(sentence).collect()
@@ -144,29 +174,34 @@ fn asks_for_something(index: usize, value: &str) -> bool {
     !is_lax && !Settings::defaults().agrees(index, value)
 }
 
-/// The key that has the effect of this flag.
-fn key_of(index: usize) -> String {
+/// The key that has the effect of this flag, and where it belongs.
+fn place_of(index: usize) -> String {
     let replacement = || IMPLIED.iter().find(|(old, _)| *old == index).and_then(|(_, new)| FLAGS[*new].file_path());
-    FLAGS[index].file_path().or_else(replacement).expect("invariant: each guarded setting has a key").join(".")
+    match FLAGS[index].file_path().or_else(replacement).expect("invariant: each guarded setting has a key")[..] {
+        [group, key] => format!("{key} in the file, indented below {group}"),
+        ref key => format!("{} in the file, without indentation", key.concat()),
+    }
 }
 
-fn entries(tree: &Tree) -> &[(String, Tree)] {
-    if let Tree::Map(entries) = tree { entries } else { &[] }
-}
-
-/// The guarded setting that a key in this group is meant as, with its value. One typo is allowed.
-fn given(key: &str, tree: &Tree, group: &str, origin: String) -> Option<Given> {
-    let name = key.to_ascii_lowercase().replace('_', "-");
-    let name = name.trim_start_matches('-').trim_start_matches("etcd-");
-    let name = if is_of_peers(group) && !name.starts_with("peer-") { format!("peer-{name}") } else { name.to_owned() };
-    let is_meant = |known: &&str| strsim::osa_distance(known, &name) <= 1;
-    let (index, ..) =
-        GUARDED.iter().find(|(index, _, others)| is_meant(&FLAGS[*index].name) || others.iter().any(is_meant))?;
-    Some(Given { index: *index, value: text_of(tree), origin })
+/// The guarded setting that a key in this group is meant as. Case, separators and one typo make no difference.
+fn given(key: &str, value: &str, group: &str, origin: String) -> Option<Given> {
+    let letters = |name: &str| name.to_ascii_lowercase().replace(['-', '_'], "");
+    let meant_by = |name: &str| {
+        let is_meant = |known: &&str| strsim::osa_distance(&letters(known), name) <= 1;
+        GUARDED.iter().find(|(index, _, others)| is_meant(&FLAGS[*index].name) || others.iter().any(is_meant))
+    };
+    let name = letters(key);
+    let name = name.trim_start_matches("etcd");
+    let (index, ..) = meant_by(&format!("peer{name}")).filter(|_| is_of_peers(group)).or_else(|| meant_by(name))?;
+    Some(Given { index: *index, value: value.to_owned(), origin })
 }
 
 fn is_of_peers(group: &str) -> bool {
-    group.to_ascii_lowercase().contains("peer")
+    has_part(group, &["peer"])
+}
+
+fn has_part(group: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| group.to_ascii_lowercase().contains(part))
 }
 
 fn text_of(tree: &Tree) -> String {

@@ -55,44 +55,58 @@ fn only_a_variable_below_the_version_of_the_directory_is_ignored() {
 #[test]
 fn a_misplaced_protection_stops_the_start_and_the_message_names_its_key() {
     let (client, peer) = ("client-transport-security", "peer-transport-security");
+    let below = |group: &str, key: &str| format!("{key} in the file, indented below {group}");
     for (text, words, origin, key) in [
-        ("client-cert-auth: true", &[][..], "key client-cert-auth", format!("{client}.client-cert-auth")),
-        ("trusted_ca_file: ca.pem", &[], "key trusted_ca_file", format!("{client}.trusted-ca-file")),
-        ("peer-client-cert-auth: yes", &[], "key peer-client-cert-auth", format!("{peer}.client-cert-auth")),
+        ("client-cert-auth: true", &[][..], "key client-cert-auth", below(client, "client-cert-auth")),
+        ("trusted_ca_file: ca.pem", &[], "key trusted_ca_file", below(client, "trusted-ca-file")),
+        ("peer-client-cert-auth: yes", &[], "key peer-client-cert-auth", below(peer, "client-cert-auth")),
         (
             "peer-transport-security: {peer-trusted-ca-file: c}",
             &[],
             ".peer-trusted-ca-file",
-            format!("{peer}.trusted-ca-file"),
+            below(peer, "trusted-ca-file"),
         ),
-        ("peer-transport-security: {ca-file: c}", &[], ".ca-file", format!("{peer}.trusted-ca-file")),
-        ("peer-transport-securty: {allowed-cn: [a]}", &[], "securty.allowed-cn", format!("{peer}.allowed-cn")),
-        ("client-transport-security: {client-cert-auht: true}", &[], "auht", format!("{client}.client-cert-auth")),
+        ("peer-transport-security: {ca-file: c}", &[], ".ca-file", below(peer, "trusted-ca-file")),
+        ("peer-transport-securty: {allowed-cn: [a]}", &[], "securty.allowed-cn", below(peer, "allowed-cn")),
+        ("client-transport-security: {client-cert-auht: true}", &[], "auht", below(client, "client-cert-auth")),
         ("client-transport-security: {crl-file: c}", &[], ".crl-file", "client-crl-file".to_owned()),
         ("client-transport-security: {tls-min-version: TLS1.3}", &[], ".tls-min", "tls-min-version".to_owned()),
         (
             "client-transport-security: {client-cert-auth: false}\nclient-cert-auth: true",
             &[],
             "key client",
-            client.to_owned(),
+            below(client, "client-cert-auth"),
         ),
         (
             "client-transport-security: {trusted-ca-file: c}\nclient-transport-security: {}",
             &[],
             "key",
-            client.to_owned(),
+            below(client, "trusted-ca-file"),
         ),
         (
             "client-transport-security: {trusted-ca-file: c}\npeer-transport-security:\n  cert-file: a\nkey-file: b\ntrusted-ca-file: c",
             &[],
             "key trusted-ca-file after",
-            format!("{peer}.trusted-ca-file"),
+            below(peer, "trusted-ca-file"),
         ),
-        ("allowed-cn: [a]", &[], "key allowed-cn", format!("{peer}.allowed-cn")),
+        ("allowed-cn: [a]", &[], "key allowed-cn", below(peer, "allowed-cn")),
+        ("client-transport-security.client-cert-auth: true", &[], "key client-t", below(client, "client-cert-auth")),
+        ("peer-transport-security.trusted-ca-file: c", &[], "key peer-t", below(peer, "trusted-ca-file")),
+        ("peer-transport-security: {enable-auth: true}", &[], "security.enable-auth", "enable-auth".to_owned()),
+        ("peer-transport-security: {archive-to: /a}", &[], "security.archive-to", "archive-to".to_owned()),
+        ("auth: {enable-auth: true}", &[], "key auth.enable-auth", "enable-auth".to_owned()),
+        ("tls: {peer: {trusted-ca-file: c}}", &[], "key tls.peer.", below(peer, "trusted-ca-file")),
+        (
+            "peer-transport-security: {client-transport-security: {trusted-ca-file: c}}",
+            &[],
+            "security.client-transport-security.",
+            below(client, "trusted-ca-file"),
+        ),
+        ("client-transport-security: {clientCertAuth: true}", &[], "CertAuth", below(client, "client-cert-auth")),
         ("---\nenable-auth: true", &[], "key enable-auth", "enable-auth".to_owned()),
-        ("", &["--client-cert-auth"], "flag --client-cert-auth", client.to_owned()),
-        ("", &["--peer-ca-file=c"], "flag --peer-ca-file", format!("{peer}.trusted-ca-file")),
-        ("", &["ETCD_PEER_TRUSTED_CA_FILE=c"], "variable ETCD_PEER_TRUSTED_CA_FILE", peer.to_owned()),
+        ("", &["--client-cert-auth"], "flag --client-cert-auth", below(client, "client-cert-auth")),
+        ("", &["--peer-ca-file=c"], "flag --peer-ca-file", below(peer, "trusted-ca-file")),
+        ("", &["ETCD_PEER_TRUSTED_CA_FILE=c"], "variable ETCD_PEER_TRUSTED_CA_FILE", below(peer, "trusted-ca-file")),
         ("", &["--archive-to=/a"], "flag --archive-to", "archive-to".to_owned()),
         ("archive-to: /a", &["ETCD_ARCHIVE_KEY_FILE=k"], "variable", "archive-key-file".to_owned()),
     ] {
@@ -113,6 +127,7 @@ fn a_value_that_is_empty_false_repeated_or_useless_stops_no_start() {
         (TLS, "", &["--host-whitelist=*", "--tls-min-version=TLS1.2", "ETCD_ENABLE_AUTH=true"]),
         (TLS, "", &["--archive-key-file=k"]),
         (&protected, "peer-transport-security: {auto-tls: true}\nname: a\nclient-cert-auth: true", &[]),
+        (TLS, "shared: &ca {trusted-ca-file: c}\npeer-transport-security: *ca", &[]),
         (TLS, "x-template: {trusted-ca-file: c}", &[]),
         (&protected, "client-cert-auth: true\ntrusted-ca-file: other", &["--client-cert-auth", "--ca-file=c"]),
         ("data-dir: d\n", "client-cert-auth: true\npeer-trusted-ca-file: c", &[]),
@@ -149,4 +164,10 @@ fn tls_that_is_asked_for_beside_a_file_is_not_left_out() {
     assert!(refusal("listen-peer-urls: http://0.0.0.0:2380", "--listen-peer-urls=https://0.0.0.0:2380").is_some());
     assert_eq!(refusal("", "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379"), None);
     assert_eq!(refusal(TLS, "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379"), None);
+}
+
+#[test]
+fn a_lone_variable_that_asks_for_authentication_counts_beside_a_file() {
+    assert!(start("", &["ETCD_ENABLE_AUTH=true"], None).1.unwrap().automation.wants_auth);
+    assert!(!start("", &["ETCD_ENABLE_AUTH=false"], None).1.unwrap().automation.wants_auth);
 }
