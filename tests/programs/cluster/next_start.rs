@@ -2,6 +2,7 @@
 
 use crate::common::{Server, etcdctl, until};
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
 use testkit::TempDir;
 use testkit::ports::free_ports;
@@ -61,7 +62,7 @@ async fn damage_in_the_middle_of_the_log_is_found_before_the_scrub_comes() {
 #[tokio::test]
 async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_the_data() {
     let scratch = TempDir::new("next-start-file");
-    let (data, file, port) = (scratch.path().join("data"), scratch.path().join("etcd.yml"), free_ports(2));
+    let (data, file, port) = (scratch.path().join("data"), scratch.path().join("etcd.yml"), free_ports(3));
     let (client, peer) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
     let urls = format!("listen-client-urls: {client}\nadvertise-client-urls: {client}\nlisten-peer-urls: {peer}");
     let write =
@@ -78,6 +79,26 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         assert!(verdict(&server).await.expect_err(changed).contains("a start would refuse its content"));
         write(sound);
     }
+    let (empty, taken) = (scratch.path().join("empty"), TcpListener::bind(("127.0.0.1", port + 2)).expect("bound"));
+    fs::create_dir(&empty).expect("created");
+    for (line, reason) in [
+        (format!("listen-metrics-urls: http://{}", taken.local_addr().expect("bound")), "address already in use"),
+        (format!("listen-metrics-urls: {peer}"), "address already in use"),
+        (format!("listen-metrics-urls: unix://{}/missing/socket", empty.display()), "no such file"),
+        (format!("wal-dir: {}", empty.display()), "which is not in use"),
+        (format!("audit-log: {}", empty.display()), "is a directory"),
+        (format!("archive-to: {}", file.display()), "would refuse this location"),
+        (format!("client-transport-security: {{cert-file: {}}}", file.display()), "would refuse its content"),
+    ] {
+        assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
+        write(&format!("{sound}\n{line}"));
+        let refusal = verdict(&server).await.expect_err(&line);
+        assert!(refusal.contains(reason), "{line}: {refusal}");
+        write(sound);
+    }
+    drop(taken);
+    write(&format!("{sound}\nlisten-metrics-urls: http://127.0.0.1:{}", port + 2));
+    assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
     fs::remove_file(data.join("member/snap/db")).expect("removed");
     // The member also notices the loss by itself, and is then not even ready.
     let refusal = etcdctl(server.port, &["member", "ready"]).expect_err("no repair brings the database back");

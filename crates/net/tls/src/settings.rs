@@ -67,7 +67,7 @@ impl Settings {
     }
 
     /// Checks everything that doesn't require reading files. The error texts are etcd's.
-    pub(crate) fn check(&self) -> Result<(), SetupError> {
+    pub fn check(&self) -> Result<(), SetupError> {
         let display = |path: &PathBuf| path.display().to_string();
         let empty = |path: &PathBuf| path.as_os_str().is_empty();
         if empty(&self.cert) || empty(&self.key) {

@@ -8,6 +8,7 @@ mod history;
 mod join_password;
 mod latencies;
 mod links;
+mod next_listeners;
 mod next_start;
 mod own;
 mod peer_port;

@@ -10,7 +10,7 @@ use rustix::fs::{Access, AtFlags, CWD};
 use state::{StateReader, Version};
 use std::ffi::OsString;
 use std::io;
-use std::net::{IpAddr, TcpListener};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -90,7 +90,7 @@ impl Start {
             found.extend(config.archive.iter().filter_map(|next| self.unusable_archive_key(next)));
             found.extend(config.archive.iter().filter_map(|next| self.unusable_store(next)));
         }
-        found.extend(lost_address(config));
+        found.extend(crate::next_listeners::unusable_listener(config, &self.config));
         let peer_files = |config: &Config| files_of(&config.peer_tls).map(Clone::clone);
         let has_other_peer_files = peer_files(config) != peer_files(&self.config) && !config.peer_auto_tls;
         NextStart {
@@ -148,7 +148,8 @@ impl Start {
         let contents = credentials(&self.config);
         let outcome = if self.same_archive(next).is_none() {
             // A new location may come with new variables, which this process can't see.
-            archivestore::directory_of(&next.url).map(drop)
+            archivestore::directory_of(&next.url)
+                .and_then(|directory| directory.map_or(Ok(()), |_| archivestore::open(&next.url).map(drop)))
         } else if *self.accepted_credentials.lock() == contents {
             // Opening a store takes too long to repeat it with the same inputs.
             Ok(())
@@ -159,10 +160,13 @@ impl Start {
         unusable("--archive-to", Path::new(ARCHIVE), outcome.map_err(refused))
     }
 
+    /// Any other directory lacks the latest writes, even if it is a copy.
     fn check_directories(&self, next: &Config) -> io::Result<()> {
         let places = |config: &Config| [member_dir(config).db(), config.wal_path()];
-        match places(next).into_iter().zip(places(&self.config)).find(|(next, now)| next != now && !next.exists()) {
-            Some((next, _)) => Err(io::Error::other(format!("it leads to {}, which does not exist", next.display()))),
+        let identity = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
+        let mut pairs = places(next).into_iter().zip(places(&self.config));
+        match pairs.find(|(next, now)| next != now && identity(next).is_none_or(|it| Some(it) != identity(now))) {
+            Some((next, _)) => Err(io::Error::other(format!("it leads to {}, which is not in use", next.display()))),
             None => Ok(()),
         }
     }
@@ -206,7 +210,7 @@ fn input(setting: &'static str, path: impl Into<PathBuf>, check: Check) -> Input
 
 /// Such as a pipe or a device, from which a check could take what the start needs.
 fn is_special(path: &Path) -> bool {
-    path.exists() && !path.is_file()
+    path.exists() && !path.is_file() && !path.is_dir()
 }
 
 fn files_of(tls: &tls::Settings) -> [&PathBuf; 5] {
@@ -242,24 +246,6 @@ fn unusable_token_keys(config: &Config) -> Option<UnusableFile> {
     unusable("--auth-token", Path::new(&named), auth::TokenKind::check(&config.auth_token).map_err(io::Error::other))
 }
 
-/// A listener keeps its address when the machine loses it, but a start can't bind it again.
-fn lost_address(config: &Config) -> Option<UnusableFile> {
-    let listeners = [
-        ("--listen-peer-urls", &config.listen_peer_urls),
-        ("--listen-client-urls", &config.listen_client_urls),
-        ("--listen-client-http-urls", &config.listen_client_http_urls),
-        ("--listen-metrics-urls", &config.listen_metrics_urls),
-        ("--listen-console-urls", &config.console.urls),
-    ];
-    let mut urls = listeners.into_iter().flat_map(|(flag, urls)| urls.iter().map(move |url| (flag, url)));
-    urls.find_map(|(flag, url)| {
-        let address = url.host().parse::<IpAddr>().ok().filter(|address| !address.is_unspecified())?;
-        let error =
-            TcpListener::bind((address, 0)).err().filter(|error| error.kind() == io::ErrorKind::AddrNotAvailable)?;
-        unusable(flag, Path::new(url.host()), Err(error))
-    })
-}
-
 /// Flags and variables beside the file can stop a start too, so those of this process count.
 fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Result<Box<Config>> {
     let text_of = |word: OsString| word.to_string_lossy().into_owned();
@@ -268,7 +254,10 @@ fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Resu
     let text = gotext::decode_text(std::fs::read(file)?).ok();
     let config = text.and_then(|text| config::dry_run(&text, &args, &variables, cluster_version).ok());
     let fits_data = |config: &Config| cluster_version <= Some(version(config.compat_version));
-    let config = config.filter(|config| config::check_start(config).is_ok() && fits_data(config));
+    let fits_tls = |config: &Config| {
+        [&config.client_tls, &config.peer_tls].iter().all(|tls| tls.has_no_cert() || tls.check().is_ok())
+    };
+    let config = config.filter(|config| config::check_start(config).is_ok() && fits_data(config) && fits_tls(config));
     // The reason may quote a secret from the file.
     config.ok_or_else(|| io::Error::other(REFUSED))
 }
@@ -302,7 +291,10 @@ fn check_certificate(cert: &Path, key: &Path) -> io::Result<()> {
     if has_expired { Err(io::Error::other("the certificate has expired")) } else { Ok(()) }
 }
 
-fn check_creatable(file: &Path) -> io::Result<()> {
+pub fn check_creatable(file: &Path) -> io::Result<()> {
+    if file.is_dir() {
+        return Err(rustix::io::Errno::ISDIR.into());
+    }
     check_writable(&if file.exists() { file.to_owned() } else { Path::new(".").join(file).with_file_name("") })
 }
 

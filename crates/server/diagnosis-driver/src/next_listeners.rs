@@ -1,0 +1,73 @@
+//! Whether the next start could bind its addresses.
+
+use crate::next_start::{check_creatable, unusable};
+use config::{Config, Url};
+use proto::quoratepb::UnusableFile;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+use tokio::net::TcpSocket;
+
+/// The first listener of `next` that could not be bound once the process with the settings `running` has ended.
+pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile> {
+    let (wanted, held) = (listeners(next), listeners(running));
+    wanted.iter().enumerate().find_map(|(position, (flag, url))| {
+        if let Some(path) = url.socket_path() {
+            return unusable(flag, Path::new(&path), check_socket_file(Path::new(&path)));
+        }
+        let mut address = address_of(url)?;
+        let overlaps = |other: &Url| address_of(other).is_some_and(|other| overlap(address, other));
+        // `http` and `https` of one flag share a listener.
+        let is_rival = |(of, other): &(&str, &Url)| overlaps(other) && (of != flag || other.authority != url.authority);
+        let outcome = if !next.socket_reuse_port && wanted[..position].iter().any(is_rival) {
+            Err(rustix::io::Errno::ADDRINUSE.into())
+        } else {
+            // This process will free its port. But a listener keeps an address that the machine has lost.
+            if held.iter().any(|(_, other)| overlaps(other)) {
+                address.set_port(0);
+            }
+            check_address(address, next.socket_reuse_port)
+        };
+        unusable(flag, Path::new(&url.authority), outcome)
+    })
+}
+
+fn listeners(config: &Config) -> Vec<(&'static str, &Url)> {
+    let lists = [
+        ("--listen-peer-urls", &config.listen_peer_urls),
+        ("--listen-client-urls", &config.listen_client_urls),
+        ("--listen-client-http-urls", &config.listen_client_http_urls),
+        ("--listen-metrics-urls", &config.listen_metrics_urls),
+        ("--listen-console-urls", &config.console.urls),
+    ];
+    lists.into_iter().flat_map(|(flag, urls)| urls.iter().map(move |url| (flag, url))).collect()
+}
+
+fn address_of(url: &Url) -> Option<SocketAddr> {
+    let host: IpAddr = if url.host() == "localhost" { Ipv4Addr::LOCALHOST.into() } else { url.host().parse().ok()? };
+    Some(SocketAddr::new(host, url.port()?.parse().ok()?)).filter(|_| url.socket_path().is_none())
+}
+
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let share_host = one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified();
+    share_host && one.port() == other.port() && one.port() != 0
+}
+
+/// The socket does not listen, so it is in nobody's way.
+fn check_address(address: SocketAddr, reuses_port: bool) -> io::Result<()> {
+    // A wildcard falls back to IPv4 on a machine without IPv6.
+    let address = if address.ip().is_unspecified() { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address };
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.set_reuseport(reuses_port)?;
+    socket.bind(address)
+}
+
+fn check_socket_file(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(found) if found.file_type().is_socket() => Ok(()),
+        Ok(_) => Err(rustix::io::Errno::ADDRINUSE.into()),
+        Err(_) => check_creatable(path),
+    }
+}
