@@ -33,6 +33,7 @@ pub fn merge(cluster: &mut ClusterFacts, other: ClusterFacts) {
         (cluster.members, cluster.members_index) = (other.members, other.members_index);
     }
     other.facts.into_iter().for_each(|facts| add(cluster, facts));
+    cluster.trials.extend(other.trials);
 }
 
 /// `why` says why no more than the status is known.

@@ -30,7 +30,10 @@ use member::context::MemberContext;
 use member::handle::MemberHandle;
 use nonpoison::{Mutex, MutexGuard};
 use peer::WriteProof;
+use proto::etcdserverpb::Member;
+use proto::quoratepb::Trial;
 use proto::quoratepb::{Attempt, CertificateFacts, ConflictFacts, ServiceFacts, Setting, SizeFacts};
+use proto::reports::member_facts::Detail;
 use proto::reports::{ClusterFacts, LinkFacts, MemberFacts, MemberReadiness};
 use runtime::latest::Latest;
 use starts::StartRecord;
@@ -277,7 +280,19 @@ impl Doctor {
             let keys = mvcc::Image::clone(self.member.published.reader.view().kv());
             own.services = self.unchecked.facts(keys).await;
         }
+        // A member that runs etcd tells only its version, which does not show that it has caught up.
+        let is_untested = |member: &&Member| {
+            let mut replies = replies.iter().flatten().filter(|reply| !reply.is_of_other_member);
+            replies.any(|reply| reply.facts.id == member.id && reply.facts.detail() == Detail::Version)
+        };
+        let untested = members.iter().filter(is_untested).filter(|_| self.member.published.status.has_leader());
+        let try_read = async |member: &Member| Trial {
+            member_id: member.id,
+            read: Some(self.read_at(member).await),
+            ..Trial::default()
+        };
         ClusterFacts {
+            trials: join_all(Vec::from_iter(untested.map(try_read))).await,
             facts: [own].into_iter().chain(replies.into_iter().flatten().map(|reply| reply.facts)).collect(),
             members,
             members_index,

@@ -20,7 +20,7 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
         let overlaps = |other: &Url| address_of(other).is_some_and(|other| overlap(address, other));
         // `http` and `https` of one flag share a listener.
         let is_rival = |(of, other): &(&str, &Url)| overlaps(other) && (of != flag || other.authority != url.authority);
-        let outcome = if !next.socket_reuse_port && wanted[..position].iter().any(is_rival) {
+        let outcome = if wanted != held && !next.socket_reuse_port && wanted[..position].iter().any(is_rival) {
             Err(rustix::io::Errno::ADDRINUSE.into())
         } else {
             // This process will free its port. But a listener keeps an address that the machine has lost.

@@ -33,9 +33,9 @@ impl Doctor {
         let others = facts.members.iter().filter(|member| member.id != self.member.identity.member_id);
         let told = others.filter_map(|member| Some((member, facts.facts.iter().find(|told| told.id == member.id)?)));
         let last_looks = told.filter(|(_, told)| told.detail() > Detail::Nothing).map(async |(member, told)| {
-            // Members that run etcd make no test read themselves, and neither does a member that had no leader a moment
-            // ago.
-            let read = OptionFuture::from(told.read.is_none().then(|| self.read_at(member)));
+            // No test read was made where there was no leader a moment ago.
+            let is_untested = told.read.is_none() && facts.trials.iter().all(|trial| trial.member_id != member.id);
+            let read = OptionFuture::from(is_untested.then(|| self.read_at(member)));
             let (read, is_stopping) = tokio::join!(read, self.is_stopping(member));
             (Trial { member_id: member.id, read, ..Trial::default() }, is_stopping)
         });
