@@ -64,3 +64,26 @@ async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
     cluster.put(2, "k", "new").await.expect("put");
     cluster.agrees_at(RAISED + 1).await;
 }
+
+#[tokio::test]
+async fn an_empty_member_ends_whether_it_starts_before_or_after_a_restored_one() {
+    let mut cluster = Cluster::form("restore-empty", &[]).await;
+    cluster.put(0, "k", "saved").await.expect("put");
+    let file = cluster.scratch.path().join("saved.db");
+    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    (0..3).for_each(|index| cluster.take(index).kill());
+    restore(&cluster, 0, "etcdutl", &[]);
+    (1..3).for_each(|index| std::fs::remove_dir_all(cluster.data(index)).expect("wiped"));
+
+    cluster.start(1, "new", &cluster.names(3));
+    cluster.server(1).writes("serving peer traffic").await;
+    cluster.start(0, "new", &cluster.names(3));
+    for index in 1..3 {
+        if index == 2 {
+            cluster.start(2, "new", &cluster.names(3));
+        }
+        let mut empty = cluster.take(index);
+        assert_eq!(empty.ended().await.code(), Some(1));
+        assert!(empty.log().contains("waits for this member"), "{}", empty.log());
+    }
+}

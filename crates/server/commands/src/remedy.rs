@@ -129,7 +129,8 @@ fn of_boot(error: &BootError) -> &'static str {
              and start it with the settings that this prints."
         }
         ExpectedByOtherCluster { .. } => {
-            "Start with --initial-cluster-state existing, and with the same --initial-cluster as the other members."
+            "Start with --initial-cluster-state existing, and with the same --initial-cluster as the other members. If the \
+             data directory has files already, move it away first."
         }
         AddedToExisting { .. } => {
             "Start with --initial-cluster-state existing, and the other settings that `etcdctl member add` has printed. If the \

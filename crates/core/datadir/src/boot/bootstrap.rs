@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use node::{InitialLog, cluster_id, member_id};
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, HardState};
-use state::members::Member;
+use state::members::{Member, restore_mismatch};
 use wal::{InitialRecords, MemberDir, Wal};
 
 use super::database::open_without_log;
@@ -51,7 +51,8 @@ impl NewCluster {
                 return Err(BootError::AlreadyBootstrapped { member: known.id });
             }
             // That cluster was restored, or founded with another list of members.
-            let is_other_cluster = ![0, self.cluster_id].contains(&cluster_id) && answer.iter().any(has_started);
+            let is_other_cluster = (![0, self.cluster_id].contains(&cluster_id) && answer.iter().any(has_started))
+                || restore_mismatch(self.cluster_id, cluster_id).is_some();
             return if is_other_cluster {
                 Err(BootError::ExpectedByOtherCluster { cluster: cluster_id })
             } else {

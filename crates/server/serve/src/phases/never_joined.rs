@@ -12,16 +12,19 @@ use peer::PeerClient;
 
 /// The term of the entries that a first start writes itself. Each leader has a later one.
 const BOOTSTRAP_TERM: u64 = 1;
+/// The revision of a store that has never had a key.
+const FIRST_REVISION: i64 = 1;
 
 /// Whether the member has never met a leader. With `--join`, it gets a new ID by itself.
 pub(super) fn applies(config: &Config, member: &MemberContext) -> bool {
     config.automation.join_urls.is_empty() && member.published.status.get().term <= BOOTSTRAP_TERM
 }
 
-/// Ends if a running cluster waits for this peer URL under another ID.
+/// Ends if a running cluster waits for this peer URL under another ID of the member or of the cluster.
 pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> BootError {
     let peers = PeerClient::new(member.settings.dialing.clone());
     let (member_id, cluster_id) = (member.identity.member_id, member.identity.cluster_id);
+    let is_empty = member.published.reader.view().kv().revision() == FIRST_REVISION;
     loop {
         tokio::time::sleep(config.request_timeout()).await;
         let members = member.published.reader.view().members().iter().cloned().collect();
@@ -30,11 +33,11 @@ pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> Bo
         for url in others.flat_map(|other| &other.peer_urls) {
             let Ok(answer) = peers.members(url, config.election_timeout).await else { continue };
             let listed: Vec<_> = answer.members.iter().map(from_proto).collect();
-            // The other refusals are about a member without data, and this one may have been restored.
-            if let Err(refusal @ BootError::AddedToExisting { .. }) =
-                own.check_not_bootstrapped(answer.cluster, &listed)
-            {
-                return refusal;
+            match own.check_not_bootstrapped(answer.cluster, &listed) {
+                Err(refusal @ BootError::AddedToExisting { .. }) => return refusal,
+                Err(refusal @ BootError::ExpectedByOtherCluster { .. }) if is_empty => return refusal,
+                // The other refusals are about a member without data, and this one may have been restored.
+                _ => {}
             }
         }
     }
