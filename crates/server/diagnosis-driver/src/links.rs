@@ -216,7 +216,7 @@ impl Doctor {
     pub(crate) async fn read_at(&self, member: &Member) -> Attempt {
         let read = async {
             let url = self.find(member).await?;
-            Ok::<_, LinkError>(self.peers.client().downgrade_enabled(url, self.timeout()).await?)
+            Ok::<_, LinkError>(self.peers.client().downgrade_enabled(url, 2 * self.timeout()).await?)
         };
         Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
     }
