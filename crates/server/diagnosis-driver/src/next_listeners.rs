@@ -46,7 +46,7 @@ fn listeners(config: &Config) -> Vec<(&'static str, &Url)> {
 
 fn address_of(url: &Url) -> Option<SocketAddr> {
     let host: IpAddr = if url.host() == "localhost" { Ipv4Addr::LOCALHOST.into() } else { url.host().parse().ok()? };
-    Some(SocketAddr::new(host, url.port()?.parse().ok()?)).filter(|_| url.socket_path().is_none())
+    url.socket_path().is_none().then_some(SocketAddr::new(host, url.port()?.parse().ok()?))
 }
 
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
