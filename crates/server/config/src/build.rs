@@ -132,6 +132,7 @@ fn client_tls(s: &Settings) -> tls::Settings {
         trusted_ca: s.get(flags::TRUSTED_CA_FILE).into(),
         client_cert_auth: s.get(flags::CLIENT_CERT_AUTH),
         crl: s.get(flags::CLIENT_CRL_FILE).into(),
+        allowed_cns: non_empty(s, flags::CLIENT_CERT_ALLOWED_CN),
         allowed_hostnames: non_empty(s, flags::CLIENT_CERT_ALLOWED_HOSTNAME),
         protocol: tls_protocol(s),
         ..tls::Settings::default()

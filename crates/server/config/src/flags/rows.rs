@@ -221,6 +221,8 @@ flags! {
         help: "Path of that certificate's key." },
     CLIENT_CRL_FILE: Text { name: "client-crl-file", default: "", since: "3.3", key: Key::Same, status: Supported, section: Section::Security,
         help: "Path of the revocation list for client certificates." },
+    CLIENT_CERT_ALLOWED_CN: Words { name: "client-cert-allowed-cn", default: "", since: "own", key: Key::Path("client-transport-security.allowed-cn"), status: Supported, section: Section::Security,
+        help: "Common names allowed in client certificates. etcd has only the key in a file." },
     CLIENT_CERT_ALLOWED_HOSTNAME: Words { name: "client-cert-allowed-hostname", default: "", since: "3.4", key: Key::Path("client-transport-security.allowed-hostname"), status: Supported, section: Section::Security,
         help: "Host names allowed in the SANs of client certificates." },
     TRUSTED_CA_FILE: Text { name: "trusted-ca-file", default: "", since: "3.2", key: Key::Path("client-transport-security.trusted-ca-file"), status: Supported, section: Section::Security,

@@ -22,13 +22,14 @@ enum Matters {
 }
 
 /// The settings that must not get lost, with the other names that people give them.
-const GUARDED: [(usize, Matters, &[&str]); 23] = [
+const GUARDED: [(usize, Matters, &[&str]); 24] = [
     (flags::LISTEN_CLIENT_URLS.index, Matters::Always, &[]),
     (flags::LISTEN_PEER_URLS.index, Matters::Always, &[]),
     (flags::CLIENT_CERT_AUTH.index, Matters::WithClientTls, &[]),
     (flags::TRUSTED_CA_FILE.index, Matters::WithClientTls, &["ca-file"]),
     (flags::CA_FILE.index, Matters::WithClientTls, &[]),
     (flags::CLIENT_CRL_FILE.index, Matters::WithClientTls, &["crl-file"]),
+    (flags::CLIENT_CERT_ALLOWED_CN.index, Matters::WithClientTls, &["client-allowed-cn"]),
     (flags::CLIENT_CERT_ALLOWED_HOSTNAME.index, Matters::WithClientTls, &["allowed-hostname"]),
     (flags::PEER_CLIENT_CERT_AUTH.index, Matters::WithPeerTls, &[]),
     (flags::PEER_TRUSTED_CA_FILE.index, Matters::WithPeerTls, &["peer-ca-file"]),
@@ -87,28 +88,25 @@ pub fn in_variables(variables: &[(String, String)], has_effect: impl Fn(usize) -
 /// Looks at all documents and all depths, and also at keys that a later one overrides.
 pub fn in_file(text: &str) -> Vec<Given> {
     let documents = yaml::documents(text);
-    let all = Vec::from_iter(documents.iter().flat_map(|document| leaves(document, &[])));
-    let is_in_tls_group = |leaf: &Leaf<'_>| leaf.groups.iter().any(|group| has_part(group, &["transport", "secur"]));
-    // A group that is no setting may be a template, which an alias repeats.
-    let is_repeated = |leaf: &Leaf<'_>| {
-        all.iter().any(|other| other.key == leaf.key && other.value == leaf.value && is_in_tls_group(other))
-    };
     let mut found = Vec::new();
     // The group whose keys may have lost their indentation. Both groups have keys of the same names.
     let mut group_above = "";
-    for leaf in &all {
-        let Leaf { groups, key, value } = leaf;
-        // Discovery has keys of the same names for another purpose, and `x-` marks a template.
-        let is_foreign = groups.iter().any(|group| group.starts_with("x-") || has_part(group, &["discovery"]));
-        if is_foreign || (!groups.is_empty() && !is_in_tls_group(leaf) && is_repeated(leaf)) {
+    for Leaf { groups, key, value } in documents.iter().flat_map(|document| leaves(document, &[])) {
+        let group = groups.iter().rev().find(|group| !side_of(group).is_empty()).copied().unwrap_or_default();
+        let is_template = |outer: &&str| outer.starts_with("x-") || text.contains(&format!("{outer}: &"));
+        // Discovery has keys of the same names for another purpose.
+        if groups.iter().any(|outer| outer.contains("discovery") || (side_of(outer).is_empty() && is_template(outer))) {
             continue;
         }
-        let side = groups.iter().rev().find(|group| has_part(group, &["peer", "client"])).copied().unwrap_or_default();
-        found.extend(given(key, value, side, format!("the key {}", [groups.as_slice(), &[*key]].concat().join("."))));
-        if !groups.is_empty() || FLAGS.iter().any(|flag| flag.file_path().is_some_and(|path| path == [*key])) {
-            group_above = side;
-        } else if is_of_peers(group_above) {
-            found.extend(given(key, value, group_above, format!("the key {key} after {group_above}")));
+        let origin = format!("the key {}", [groups.as_slice(), &[key]].concat().join("."));
+        if !groups.is_empty() || FLAGS.iter().any(|flag| flag.file_path().is_some_and(|path| path == [key])) {
+            group_above = group;
+        } else if !group_above.is_empty() {
+            found.extend(given(key, &value, group_above, format!("{origin} after {group_above}")));
+        }
+        // A key after the peers' group may as well be meant for clients.
+        if group_above == group || side_of(group_above) == "peer" {
+            found.extend(given(key, &value, group, origin));
         }
     }
     found
@@ -192,16 +190,13 @@ fn given(key: &str, value: &str, group: &str, origin: String) -> Option<Given> {
     };
     let name = letters(key);
     let name = name.trim_start_matches("etcd");
-    let (index, ..) = meant_by(&format!("peer{name}")).filter(|_| is_of_peers(group)).or_else(|| meant_by(name))?;
+    let (index, ..) = meant_by(&format!("{}{name}", side_of(group))).or_else(|| meant_by(name))?;
     Some(Given { index: *index, value: value.to_owned(), origin })
 }
 
-fn is_of_peers(group: &str) -> bool {
-    has_part(group, &["peer"])
-}
-
-fn has_part(group: &str, parts: &[&str]) -> bool {
-    parts.iter().any(|part| group.to_ascii_lowercase().contains(part))
+/// `peer`, `client`, or nothing.
+fn side_of(group: &str) -> &'static str {
+    ["peer", "client"].into_iter().find(|side| group.to_ascii_lowercase().contains(side)).unwrap_or_default()
 }
 
 fn text_of(tree: &Tree) -> String {

@@ -103,6 +103,13 @@ fn a_misplaced_protection_stops_the_start_and_the_message_names_its_key() {
             below(client, "trusted-ca-file"),
         ),
         ("client-transport-security: {clientCertAuth: true}", &[], "CertAuth", below(client, "client-cert-auth")),
+        ("client-transport-security: {auto-tls: true}\nallowed-cn: [a]", &[], "cn after", below(client, "allowed-cn")),
+        (
+            "tls: {trusted-ca-file: c}\npeer-transport-security: {trusted-ca-file: c}",
+            &[],
+            "key tls.",
+            below(client, "trusted-ca-file"),
+        ),
         ("---\nenable-auth: true", &[], "key enable-auth", "enable-auth".to_owned()),
         ("", &["--client-cert-auth"], "flag --client-cert-auth", below(client, "client-cert-auth")),
         ("", &["--peer-ca-file=c"], "flag --peer-ca-file", below(peer, "trusted-ca-file")),
@@ -170,4 +177,10 @@ fn tls_that_is_asked_for_beside_a_file_is_not_left_out() {
 fn a_lone_variable_that_asks_for_authentication_counts_beside_a_file() {
     assert!(start("", &["ETCD_ENABLE_AUTH=true"], None).1.unwrap().automation.wants_auth);
     assert!(!start("", &["ETCD_ENABLE_AUTH=false"], None).1.unwrap().automation.wants_auth);
+}
+
+#[test]
+fn each_group_has_its_own_allowed_common_names() {
+    let config = start(&format!("{TLS}client-transport-security: {{allowed-cn: [a]}}"), &[], None).1.unwrap();
+    assert_eq!((config.client_tls.allowed_cns, config.peer_tls.allowed_cns), (vec!["a".to_owned()], Vec::new()));
 }
