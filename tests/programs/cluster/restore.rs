@@ -87,3 +87,22 @@ async fn an_empty_member_ends_whether_it_starts_before_or_after_a_restored_one()
         assert!(empty.log().contains("waits for this member"), "{}", empty.log());
     }
 }
+
+#[tokio::test]
+async fn doctor_tells_apart_the_clusters_that_restores_without_flags_have_made() {
+    let mut cluster = Cluster::form("restore-twins", &[]).await;
+    let file = cluster.scratch.path().join("saved.db");
+    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    (0..3).for_each(|index| cluster.take(index).kill());
+    for index in 0..2 {
+        std::fs::remove_dir_all(cluster.data(index)).expect("wiped");
+        let mut command = testkit::process::command(programs().join("etcdutl"));
+        command.args(["snapshot", "restore"]).arg(&file).arg("--data-dir").arg(cluster.data(index));
+        assert!(command.output().expect("it runs").status.success());
+        cluster.restart(index).await;
+    }
+    let endpoints = format!("--endpoints=127.0.0.1:{},127.0.0.1:{}", cluster.ports[0], cluster.ports[1]);
+    let output = testkit::process::command(programs().join("etcdctl")).args([&endpoints, "doctor"]).output();
+    let report = String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned();
+    assert!(report.contains("CRITICAL: There are two clusters with the same ID"), "{report}");
+}

@@ -94,7 +94,7 @@ fn split(cluster: &Cluster<'_>) -> Option<Finding> {
     let (title, cause) = if cluster.split_has_other_id {
         ("There are two clusters at the addresses of one", "when a member loses its data, and starts as a new cluster")
     } else {
-        ("There are two clusters with the same ID", "after --force-new-cluster")
+        ("There are two clusters with the same ID", "after --force-new-cluster, or a restore without --initial-cluster")
     };
     (!cluster.split_endpoints.is_empty()).then(|| {
         critical("two-clusters", title)

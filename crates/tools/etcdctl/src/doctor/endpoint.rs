@@ -43,6 +43,16 @@ impl Answer {
             && other.leader().is_some_and(|leader| !is_listed(leader))
     }
 
+    /// Whether both have one ID, but each lists itself with other client URLs.
+    pub fn is_twin_of(&self, other: &Answer) -> bool {
+        let own_urls = |answer: &Answer| {
+            let own = answer.facts.members.iter().find(|member| member.id == answer.member_id);
+            own.map(|member| member.client_urls.clone())
+        };
+        self.member_id == other.member_id
+            && own_urls(self).zip(own_urls(other)).is_some_and(|(one, other)| one != other)
+    }
+
     /// Whether one other member of its cluster advertises this endpoint. Several would advertise that of a load balancer.
     pub fn lists(&self, endpoint: &str) -> bool {
         let advertises = |urls: &Vec<String>| urls.iter().any(|url| diagnosis::facts::is_same(endpoint, url));

@@ -66,7 +66,7 @@ impl Survey {
                 answer.cluster_id, known.cluster_id
             ));
         }
-        let is_split = |known: &Answer| known.excludes(&answer) || answer.excludes(known);
+        let is_split = |known: &Answer| known.excludes(&answer) || answer.excludes(known) || answer.is_twin_of(known);
         if self.answers.iter().any(|(_, known)| is_split(known)) {
             self.facts.split_endpoints.push(endpoint);
             return Ok(());
