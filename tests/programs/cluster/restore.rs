@@ -72,16 +72,15 @@ async fn an_empty_member_ends_whether_it_starts_before_or_after_a_restored_one()
     let file = cluster.scratch.path().join("saved.db");
     etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
     (0..3).for_each(|index| cluster.take(index).kill());
-    restore(&cluster, 0, "etcdutl", &[]);
-    (1..3).for_each(|index| std::fs::remove_dir_all(cluster.data(index)).expect("wiped"));
+    restore(&cluster, 2, "etcdutl", &[]);
+    (0..2).for_each(|index| std::fs::remove_dir_all(cluster.data(index)).expect("wiped"));
 
+    for index in [0, 2] {
+        cluster.start(index, "new", &cluster.names(3));
+        cluster.server(index).writes("serving peer traffic").await;
+    }
     cluster.start(1, "new", &cluster.names(3));
-    cluster.server(1).writes("serving peer traffic").await;
-    cluster.start(0, "new", &cluster.names(3));
-    for index in 1..3 {
-        if index == 2 {
-            cluster.start(2, "new", &cluster.names(3));
-        }
+    for index in 0..2 {
         let mut empty = cluster.take(index);
         assert_eq!(empty.ended().await.code(), Some(1));
         assert!(empty.log().contains("waits for this member"), "{}", empty.log());

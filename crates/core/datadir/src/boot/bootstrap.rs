@@ -26,7 +26,7 @@ pub struct NewCluster {
 
 impl BootOptions {
     /// The new cluster, checked as far as possible without the other members. Before calling [`super::boot`], the
-    /// caller should request `/members` from the others ([`BootOptions::remote_peer_urls`]) and pass the first
+    /// caller should request `/members` from the others ([`BootOptions::remote_peer_urls`]) and pass each
     /// response to [`NewCluster::check_not_bootstrapped`].
     pub fn new_cluster(&self) -> Result<NewCluster, BootError> {
         let name = &self.node.name;

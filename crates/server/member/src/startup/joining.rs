@@ -34,7 +34,6 @@ pub async fn consult_members(
             Ok(answer) => {
                 let members: Vec<_> = answer.members.iter().map(from_proto).collect();
                 new_cluster.check_not_bootstrapped(answer.cluster, &members)?;
-                break;
             }
             // Most often it has not started yet.
             Err(failure) => logging::debug(
