@@ -88,7 +88,7 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         (format!("wal-dir: {}", empty.display()), "which is not in use"),
         (format!("audit-log: {}", empty.display()), "is a directory"),
         (format!("archive-to: {}", file.display()), "would refuse this location"),
-        (format!("client-transport-security: {{cert-file: {}}}", file.display()), "would refuse its content"),
+        (format!("peer-transport-security: {{cert-file: {}}}", file.display()), "would refuse its content"),
     ] {
         assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
         write(&format!("{sound}\n{line}"));
@@ -97,8 +97,17 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         write(sound);
     }
     drop(taken);
-    write(&format!("{sound}\nlisten-metrics-urls: http://127.0.0.1:{}", port + 2));
-    assert_eq!(verdict(&server).await, Ok("All voters are ready\n".to_owned()));
+    write(&format!("{sound}\nlisten-peer-urls: http://0.0.0.0:{}", port + 1));
+    let doubt = etcdctl(server.port, &["member", "ready"]).expect_err("the other addresses can't be tried");
+    assert!(doubt.contains("Not checked: the files for the next start"), "{doubt}");
+    for line in [
+        format!("listen-metrics-urls: http://127.0.0.1:{}", port + 2),
+        format!("audit-log: {}/new/audit.log", empty.display()),
+        format!("client-transport-security: {{key-file: {}}}", file.display()),
+    ] {
+        write(&format!("{sound}\n{line}"));
+        assert_eq!(etcdctl(server.port, &["member", "ready"]), Ok("All voters are ready\n".to_owned()), "{line}");
+    }
     fs::remove_file(data.join("member/snap/db")).expect("removed");
     // The member also notices the loss by itself, and is then not even ready.
     let refusal = etcdctl(server.port, &["member", "ready"]).expect_err("no repair brings the database back");

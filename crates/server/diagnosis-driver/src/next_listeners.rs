@@ -9,6 +9,8 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use tokio::net::TcpSocket;
 
+const PEER_FLAG: &str = "--listen-peer-urls";
+
 /// The first listener of `next` that could not be bound once the process with the settings `running` has ended.
 pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile> {
     let (wanted, held) = (listeners(next), listeners(running));
@@ -33,9 +35,24 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
     })
 }
 
+/// Whether `next` wants a port on all addresses that `running` holds on some. While it is held, a trial can't tell whether
+/// another process has it on the others.
+pub fn widens_listener(next: &Config, running: &Config) -> bool {
+    let addresses = |config| Vec::from_iter(listeners(config).into_iter().filter_map(|(_, url)| address_of(url)));
+    let held = addresses(running);
+    addresses(next).iter().filter(|wanted| wanted.ip().is_unspecified()).any(|wanted| {
+        let on_port = || held.iter().filter(|other| overlap(*wanted, **other));
+        on_port().next().is_some() && on_port().all(|other| !other.ip().is_unspecified())
+    })
+}
+
+pub fn has_client_tls(config: &Config) -> bool {
+    listeners(config).iter().any(|(flag, url)| *flag != PEER_FLAG && url.is_tls())
+}
+
 fn listeners(config: &Config) -> Vec<(&'static str, &Url)> {
     let lists = [
-        ("--listen-peer-urls", &config.listen_peer_urls),
+        (PEER_FLAG, &config.listen_peer_urls),
         ("--listen-client-urls", &config.listen_client_urls),
         ("--listen-client-http-urls", &config.listen_client_http_urls),
         ("--listen-metrics-urls", &config.listen_metrics_urls),

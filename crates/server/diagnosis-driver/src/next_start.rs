@@ -1,5 +1,6 @@
 //! Whether the next start could use its configuration file, and the files and addresses that its settings name.
 
+use crate::next_listeners::{has_client_tls, unusable_listener, widens_listener};
 use archivestore::KeySource;
 use config::{ArchiveConfig, AuditOutput, Config};
 use member::archiver::SharedArchiveState;
@@ -35,8 +36,8 @@ pub struct Start {
 
 pub struct NextStart {
     pub unusable: Vec<UnusableFile>,
-    /// Whether the start would run a command that nobody has tried.
-    pub has_untried_command: bool,
+    /// Whether the start would run a command or bind an address that can't be tried now.
+    pub has_untried_step: bool,
     /// The TLS files that the configuration file no longer names.
     pub dropped_tls_files: Vec<PathBuf>,
     /// What the configuration file says now, if there is one.
@@ -90,7 +91,7 @@ impl Start {
             found.extend(config.archive.iter().filter_map(|next| self.unusable_archive_key(next)));
             found.extend(config.archive.iter().filter_map(|next| self.unusable_store(next)));
         }
-        found.extend(crate::next_listeners::unusable_listener(config, &self.config));
+        found.extend(unusable_listener(config, &self.config));
         let peer_files = |config: &Config| files_of(&config.peer_tls).map(Clone::clone);
         let has_other_peer_files = peer_files(config) != peer_files(&self.config) && !config.peer_auto_tls;
         NextStart {
@@ -101,7 +102,8 @@ impl Start {
                 .filter(|_| has_other_peer_files)
                 .map(|file| (file, config.peer_tls.clone())),
             unusable: found,
-            has_untried_command: config.archive.as_ref().is_some_and(|next| self.has_new_key_command(next)),
+            has_untried_step: config.archive.as_ref().is_some_and(|next| self.has_new_key_command(next))
+                || widens_listener(config, &self.config),
             dropped_tls_files: in_use.into_iter().filter(|path| !named.contains(path)).collect(),
             forces_new_cluster: reread.map(|config| config.force_new_cluster),
         }
@@ -196,9 +198,10 @@ fn inputs(config: &Config) -> Vec<Input> {
     let credentials = config.archive.iter().flat_map(|archive| archivestore::credential_files(&archive.url));
     all.extend(credentials.map(|(setting, path)| input(setting, path, check_readable)));
     let logs = config.log.outputs.iter().filter(|output| !STREAMS.contains(&output.as_str()));
-    all.extend(logs.map(|path| input("--log-outputs", path, check_creatable)));
+    let check_log: Check = if config.log.rotation.is_some() { check_creatable_with_parents } else { check_creatable };
+    all.extend(logs.map(|path| input("--log-outputs", path, check_log)));
     if let Some(AuditOutput::File(path)) = config.audit.as_ref().map(|audit| &audit.output) {
-        all.push(input("--audit-log", path, check_creatable));
+        all.push(input("--audit-log", path, check_creatable_with_parents));
     }
     all.retain(|(_, path, _)| !path.as_os_str().is_empty());
     all
@@ -255,7 +258,9 @@ fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Resu
     let config = text.and_then(|text| config::dry_run(&text, &args, &variables, cluster_version).ok());
     let fits_data = |config: &Config| cluster_version <= Some(version(config.compat_version));
     let fits_tls = |config: &Config| {
-        [&config.client_tls, &config.peer_tls].iter().all(|tls| tls.has_no_cert() || tls.check().is_ok())
+        // Without a listener for TLS, a start leaves the clients' settings alone.
+        let is_sound = |tls: &tls::Settings| tls.has_no_cert() || tls.check().is_ok();
+        (!has_client_tls(config) || is_sound(&config.client_tls)) && is_sound(&config.peer_tls)
     };
     let config = config.filter(|config| config::check_start(config).is_ok() && fits_data(config) && fits_tls(config));
     // The reason may quote a secret from the file.
@@ -296,6 +301,11 @@ pub fn check_creatable(file: &Path) -> io::Result<()> {
         return Err(rustix::io::Errno::ISDIR.into());
     }
     check_writable(&if file.exists() { file.to_owned() } else { Path::new(".").join(file).with_file_name("") })
+}
+
+fn check_creatable_with_parents(file: &Path) -> io::Result<()> {
+    let missing = file.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists());
+    check_creatable(missing.last().unwrap_or(file))
 }
 
 pub fn check_writable(path: &Path) -> io::Result<()> {
