@@ -11,7 +11,8 @@ use ctl_common::views;
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{
-    AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, ResponseHeader, StatusRequest,
+    AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, RangeRequest, ResponseHeader,
+    StatusRequest,
 };
 use proto::quoratepb::ReadinessRequest;
 use proto::reports::{MemberReadiness, ReadinessResponse};
@@ -208,9 +209,24 @@ impl<'a> Cluster<'a> {
                 row.disconnected =
                     ids.iter().copied().filter(|id| *id != member.id && !metrics.is_connected(*id)).collect();
                 row.tells_links = true;
+                if metrics.is_release_3_4()
+                    && let Some(reason) = self.why_read_hangs(url).await
+                {
+                    *row = MemberReadiness::new(member.clone(), Readiness::NotReady(&reason));
+                }
                 return;
             }
         }
+    }
+
+    /// etcd 3.4 makes a linearizable read only for keys, so all other checks pass there while its disk hangs. It checks
+    /// the permission after the read.
+    async fn why_read_hangs(&self, url: &str) -> Option<String> {
+        let client = self.ctx.quiet_client(url, true).ok()?;
+        let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
+        let error = client.until(Some(self.ctx.deadline())).call(&methods::RANGE, request).await.err()?;
+        matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable)
+            .then(|| format!("a read fails there: {error}"))
     }
 
     /// The readiness as a member reports it. etcd can't report it, so in that case this command asks each member

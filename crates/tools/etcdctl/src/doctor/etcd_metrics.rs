@@ -29,6 +29,10 @@ impl Metrics<'_> {
         self.0.contains("\nquorate_")
     }
 
+    pub fn is_release_3_4(&self) -> bool {
+        self.series("etcd_server_version").any(|(labels, _)| labels.contains("server_version=\"3.4."))
+    }
+
     pub fn member_id(&self) -> Option<u64> {
         u64::from_str_radix(self.series("etcd_server_id").next()?.0.split('"').nth(1)?, 16).ok()
     }
