@@ -122,7 +122,7 @@ impl ConsoleTls {
             listener: acceptor.map(|acceptor| TlsListener { acceptor, names_callers: client.client_cert_auth }),
             // The allowed names are those of clients, not of members.
             connector: Connector::new(
-                &Settings { allowed_hostnames: Vec::new(), trusted_ca, ..client.clone() },
+                &Settings { allowed_cns: Vec::new(), allowed_hostnames: Vec::new(), trusted_ca, ..client.clone() },
                 &[b"h2"],
             )?,
         })
@@ -167,7 +167,7 @@ pub fn for_joining(config: &Config) -> Result<Settings, SecurityError> {
     let own = &config.automation;
     let client = client_settings(config)?;
     // The allowed names are those of clients, not of members.
-    let mut settings = Settings { allowed_hostnames: Vec::new(), ..client };
+    let mut settings = Settings { allowed_cns: Vec::new(), allowed_hostnames: Vec::new(), ..client };
     match (own.join_cert.clone(), own.join_key.clone()) {
         (Some(cert), Some(key)) => {
             settings = Settings { cert, key, client_cert: PathBuf::new(), client_key: PathBuf::new(), ..settings };
