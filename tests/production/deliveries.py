@@ -56,11 +56,15 @@ def changed_settings(machines: Machines) -> None:
 
 
 def settings_that_cannot_start(machines: Machines) -> None:
-    """`can-stop` notices the missing directory, but only a start shows that the address is in use. Root has another password meanwhile."""
+    """`can-stop` notices the directory and the port, but only a start shows what the unit refuses. Root has another password meanwhile."""
     set_password = "etcdctl --context prod user passwd root --interactive=false"
     others = machines.state()[2:4]
     machines.sh(f"echo other | {set_password}")
-    for edit, reason in ("$a log-outputs: [/nowhere/log]", "might not start"), ("s/:2381/:22/", "is not ready"):
+    drop_in = "/run/systemd/system/etcd.service.d/guard.conf"
+    guard = "ExecStartPre=+/bin/sh -c \\\"! grep -rq nowhere-else /etc/etcd\\\""
+    machines.on(1, f'mkdir -p $(dirname {drop_in}); printf "[Service]\\n{guard}\\n" >{drop_in}; systemctl daemon-reload')
+    noticed = [(edit, "might not start") for edit in ("$a log-outputs: [/nowhere/log]", "s/:2381/:22/")]
+    for edit, reason in *noticed, ("$a initial-cluster-token: nowhere-else", "is not ready"):
         machines.sh(f"sed -i '{edit}' prod/members/*/etcd.yml")
         printed = machines.sh(f"{DELIVER} --wait 8s 2>&1 && exit 1; true")
         check(re.search(f"m1 .* {reason}", printed) and printed.count("keeps its former settings") == 2, printed)
@@ -69,6 +73,7 @@ def settings_that_cannot_start(machines: Machines) -> None:
         machines.sh("sed -i '/nowhere/d; s/:22\\b/:2381/' prod/members/*/etcd.yml")
     machines.sh(f"{set_password} <prod/operator/root-password")
     check(machines.sh(DELIVER).count("up to date") == 2, "a working member was restarted")
+    machines.on(1, f"rm {drop_in}; systemctl daemon-reload")
 
 
 def two_operators(machines: Machines) -> None:

@@ -81,10 +81,14 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
     }
     let (empty, taken) = (scratch.path().join("empty"), TcpListener::bind(("127.0.0.1", port + 2)).expect("bound"));
     fs::create_dir(&empty).expect("created");
+    let neighbour = TcpListener::bind(("127.0.0.2", port + 1)).expect("bound");
+    let widened = format!("listen-peer-urls: http://0.0.0.0:{}", port + 1);
     for (line, reason) in [
         (format!("listen-metrics-urls: http://{}", taken.local_addr().expect("bound")), "address already in use"),
         (format!("listen-metrics-urls: {peer}"), "address already in use"),
         (format!("listen-metrics-urls: unix://{}/missing/socket", empty.display()), "no such file"),
+        (widened.clone(), "address already in use"),
+        ("listen-metrics-urls: http://127.0.0.1:99999".to_owned(), "cannot use"),
         (format!("wal-dir: {}", empty.display()), "which is not in use"),
         (format!("audit-log: {}", empty.display()), "is a directory"),
         (format!("archive-to: {}", file.display()), "would refuse this location"),
@@ -96,11 +100,9 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         assert!(refusal.contains(reason), "{line}: {refusal}");
         write(sound);
     }
-    drop(taken);
-    write(&format!("{sound}\nlisten-peer-urls: http://0.0.0.0:{}", port + 1));
-    let doubt = etcdctl(server.port, &["member", "ready"]).expect_err("the other addresses can't be tried");
-    assert!(doubt.contains("Not checked: the files for the next start"), "{doubt}");
+    drop((taken, neighbour));
     for line in [
+        widened,
         format!("listen-metrics-urls: http://127.0.0.1:{}", port + 2),
         format!("audit-log: {}/new/audit.log", empty.display()),
         format!("client-transport-security: {{key-file: {}}}", file.display()),

@@ -59,7 +59,7 @@ pub struct Found {
     began: Option<Instant>,
     /// Whether every file of the next start was parsed for this caller.
     pub is_complete: bool,
-    has_untried_step: bool,
+    has_untried_command: bool,
     pub certificates: Vec<CertificateFacts>,
     /// The free bytes and the path of the directory with the least free space.
     pub room: Option<(u64, String)>,
@@ -103,7 +103,7 @@ impl Files {
         let both = async { tokio::join!(look, self.reading_for(asked)).1 };
         let Ok(reading) = tokio::time::timeout(THOROUGH_WAIT, both).await else { return self.found.last() };
         let mut found = self.found.last();
-        found.is_complete = !found.has_untried_step;
+        found.is_complete = !found.has_untried_command;
         match reading.fault {
             Some(StartFault::Log(damage)) => found.log_damage = Some(damage),
             Some(StartFault::File { path, error }) => {
@@ -146,7 +146,7 @@ impl Inventory {
         Found {
             began,
             is_complete: false,
-            has_untried_step: next.has_untried_step,
+            has_untried_command: next.has_untried_command,
             changed_peer_tls: next.changed_peer_tls,
             certificates: self.certificates.files.iter().flat_map(facts_of).collect(),
             room: paths().filter_map(|path| Some((RealDisk.free_bytes(path)?, text_of(path)))).min(),

@@ -3,6 +3,8 @@
 use crate::next_start::{check_creatable, unusable};
 use config::{Config, Url};
 use proto::quoratepb::UnusableFile;
+use rustix::io::Errno;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
@@ -18,31 +20,26 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
         if let Some(path) = url.socket_path() {
             return unusable(flag, Path::new(&path), check_socket_file(Path::new(&path)));
         }
-        let mut address = address_of(url)?;
+        let Some(address) = address_of(url) else {
+            let is_new = held.iter().all(|(_, other)| other != url);
+            return unusable(flag, Path::new(&url.authority), Err(Errno::INVAL.into())).filter(|_| is_new);
+        };
         let overlaps = |other: &Url| address_of(other).is_some_and(|other| overlap(address, other));
         // `http` and `https` of one flag share a listener.
         let is_rival = |(of, other): &(&str, &Url)| overlaps(other) && (of != flag || other.authority != url.authority);
-        let outcome = if wanted != held && !next.socket_reuse_port && wanted[..position].iter().any(is_rival) {
-            Err(rustix::io::Errno::ADDRINUSE.into())
+        let own = BTreeSet::from_iter(held.iter().filter(|(_, it)| overlaps(it)).map(|(_, it)| &it.authority));
+        // While this process has the port on one address, a trial can't tell whether it is free on all others.
+        let is_widened = address.ip().is_unspecified() && !own.is_empty() && !own.contains(&url.authority);
+        let is_taken = (wanted != held && wanted[..position].iter().any(is_rival))
+            || (is_widened && count_listeners(address.port()) > own.len());
+        let outcome = if is_taken && !next.socket_reuse_port {
+            Err(Errno::ADDRINUSE.into())
         } else {
             // This process will free its port. But a listener keeps an address that the machine has lost.
-            if held.iter().any(|(_, other)| overlaps(other)) {
-                address.set_port(0);
-            }
-            check_address(address, next.socket_reuse_port)
+            let port = if own.is_empty() { address.port() } else { 0 };
+            check_address(SocketAddr::new(address.ip(), port), next.socket_reuse_port)
         };
         unusable(flag, Path::new(&url.authority), outcome)
-    })
-}
-
-/// Whether `next` wants a port on all addresses that `running` holds on some. While it is held, a trial can't tell whether
-/// another process has it on the others.
-pub fn widens_listener(next: &Config, running: &Config) -> bool {
-    let addresses = |config| Vec::from_iter(listeners(config).into_iter().filter_map(|(_, url)| address_of(url)));
-    let held = addresses(running);
-    addresses(next).iter().filter(|wanted| wanted.ip().is_unspecified()).any(|wanted| {
-        let on_port = || held.iter().filter(|other| overlap(*wanted, **other));
-        on_port().next().is_some() && on_port().all(|other| !other.ip().is_unspecified())
     })
 }
 
@@ -71,6 +68,15 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     share_host && one.port() == other.port() && one.port() != 0
 }
 
+/// The sockets of all processes that listen on this port.
+fn count_listeners(port: u16) -> usize {
+    const LISTENING: &str = "0A";
+    let ending = format!(":{port:04X}");
+    let is_on_port = |line: &&str| matches!(Vec::from_iter(line.split_whitespace())[..], [_, local, _, LISTENING, ..] if local.ends_with(&ending));
+    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(std::fs::read_to_string);
+    tables.iter().flatten().flat_map(|table| table.lines()).filter(is_on_port).count()
+}
+
 /// The socket does not listen, so it is in nobody's way.
 fn check_address(address: SocketAddr, reuses_port: bool) -> io::Result<()> {
     // A wildcard falls back to IPv4 on a machine without IPv6.
@@ -84,7 +90,7 @@ fn check_address(address: SocketAddr, reuses_port: bool) -> io::Result<()> {
 fn check_socket_file(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Ok(found) if found.file_type().is_socket() => Ok(()),
-        Ok(_) => Err(rustix::io::Errno::ADDRINUSE.into()),
+        Ok(_) => Err(Errno::ADDRINUSE.into()),
         Err(_) => check_creatable(path),
     }
 }

@@ -1,6 +1,6 @@
 //! Whether the next start could use its configuration file, and the files and addresses that its settings name.
 
-use crate::next_listeners::{has_client_tls, unusable_listener, widens_listener};
+use crate::next_listeners::{has_client_tls, unusable_listener};
 use archivestore::KeySource;
 use config::{ArchiveConfig, AuditOutput, Config};
 use member::archiver::SharedArchiveState;
@@ -36,8 +36,8 @@ pub struct Start {
 
 pub struct NextStart {
     pub unusable: Vec<UnusableFile>,
-    /// Whether the start would run a command or bind an address that can't be tried now.
-    pub has_untried_step: bool,
+    /// Whether the start would run a command that nobody has tried.
+    pub has_untried_command: bool,
     /// The TLS files that the configuration file no longer names.
     pub dropped_tls_files: Vec<PathBuf>,
     /// What the configuration file says now, if there is one.
@@ -102,8 +102,7 @@ impl Start {
                 .filter(|_| has_other_peer_files)
                 .map(|file| (file, config.peer_tls.clone())),
             unusable: found,
-            has_untried_step: config.archive.as_ref().is_some_and(|next| self.has_new_key_command(next))
-                || widens_listener(config, &self.config),
+            has_untried_command: config.archive.as_ref().is_some_and(|next| self.has_new_key_command(next)),
             dropped_tls_files: in_use.into_iter().filter(|path| !named.contains(path)).collect(),
             forces_new_cluster: reread.map(|config| config.force_new_cluster),
         }
@@ -260,7 +259,10 @@ fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Resu
     let fits_tls = |config: &Config| {
         // Without a listener for TLS, a start leaves the clients' settings alone.
         let is_sound = |tls: &tls::Settings| tls.has_no_cert() || tls.check().is_ok();
-        (!has_client_tls(config) || is_sound(&config.client_tls)) && is_sound(&config.peer_tls)
+        let has_whole_pair = config.automation.join_cert.is_some() == config.automation.join_key.is_some();
+        (!has_client_tls(config) || is_sound(&config.client_tls))
+            && is_sound(&config.peer_tls)
+            && (has_whole_pair || config.automation.join_urls.is_empty())
     };
     let config = config.filter(|config| config::check_start(config).is_ok() && fits_data(config) && fits_tls(config));
     // The reason may quote a secret from the file.
