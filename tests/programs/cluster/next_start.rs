@@ -88,7 +88,7 @@ async fn a_changed_file_is_judged_with_the_flags_beside_it_and_the_version_of_th
         (format!("listen-metrics-urls: {peer}"), "address already in use"),
         (format!("listen-metrics-urls: unix://{}/missing/socket", empty.display()), "no such file"),
         (widened.clone(), "address already in use"),
-        ("listen-metrics-urls: http://127.0.0.1:99999".to_owned(), "cannot use"),
+        ("listen-metrics-urls: http://127.0.0.1:99999".to_owned(), "invalid port"),
         (format!("wal-dir: {}", empty.display()), "which is not in use"),
         (format!("audit-log: {}", empty.display()), "is a directory"),
         (format!("archive-to: {}", file.display()), "would refuse this location"),

@@ -20,10 +20,10 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
         if let Some(path) = url.socket_path() {
             return unusable(flag, Path::new(&path), check_socket_file(Path::new(&path)));
         }
-        let Some(address) = address_of(url) else {
-            let is_new = held.iter().all(|(_, other)| other != url);
-            return unusable(flag, Path::new(&url.authority), Err(Errno::INVAL.into())).filter(|_| is_new);
-        };
+        if url.port().is_some_and(|port| !port.is_empty() && port.parse::<u16>().is_err()) {
+            return unusable(flag, Path::new(&url.authority), Err(io::Error::other("invalid port")));
+        }
+        let address = address_of(url)?;
         let overlaps = |other: &Url| address_of(other).is_some_and(|other| overlap(address, other));
         // `http` and `https` of one flag share a listener.
         let is_rival = |(of, other): &(&str, &Url)| overlaps(other) && (of != flag || other.authority != url.authority);
