@@ -61,10 +61,10 @@ def settings_that_cannot_start(machines: Machines) -> None:
     others = machines.state()[2:4]
     machines.sh(f"echo other | {set_password}")
     drop_in = "/run/systemd/system/etcd.service.d/guard.conf"
-    guard = "ExecStartPre=+/bin/sh -c \\\"! grep -rq nowhere-else /etc/etcd\\\""
+    guard = "ExecStartPre=+/bin/sh -c \\\"! grep -q nowhere-else /etc/etcd/member/etcd.yml\\\""
     machines.on(1, f'mkdir -p $(dirname {drop_in}); printf "[Service]\\n{guard}\\n" >{drop_in}; systemctl daemon-reload')
     noticed = [(edit, "might not start") for edit in ("$a log-outputs: [/nowhere/log]", "s/:2381/:22/")]
-    for edit, reason in *noticed, ("$a initial-cluster-token: nowhere-else", "is not ready"):
+    for edit, reason in *noticed, ("$a max-wals: 7 # nowhere-else", "is not ready"):
         machines.sh(f"sed -i '{edit}' prod/members/*/etcd.yml")
         printed = machines.sh(f"{DELIVER} --wait 8s 2>&1 && exit 1; true")
         check(re.search(f"m1 .* {reason}", printed) and printed.count("keeps its former settings") == 2, printed)
