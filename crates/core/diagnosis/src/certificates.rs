@@ -156,7 +156,7 @@ fn of_refusals(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             )
         };
         let finding = critical("peer-certificate", title).because(shown(explained[0].reason.as_bytes()));
-        let consequence = "Connections that are open go on, but no new one can be made, for example after a restart.";
+        let consequence = "No new connection can be made, for example after a restart. Open ones go on, unless a certificate is revoked.";
         findings.push(finding.so(consequence).remedy(remedy).of(id));
     }
 }

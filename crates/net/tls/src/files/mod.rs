@@ -186,18 +186,18 @@ pub fn check_revocations(path: &Path) -> Result<(), SetupError> {
 pub struct RevokedSerials(HashSet<Vec<u8>>);
 
 impl RevokedSerials {
-    /// Loads a revocation list in PEM or DER format.
+    /// Loads one revocation list in DER format, or all those of a PEM file.
     pub(crate) fn load(path: &Path) -> Result<RevokedSerials, SetupError> {
         let bytes = read_file(path)?;
         let unreadable = || SetupError(format!("{}: not a list of revoked certificates", path.display()));
-        let list = pem::blocks(&bytes).into_iter().find(|block| block.label.ends_with("CRL"));
-        let der = list.map_or(bytes, |block| block.der);
-        let (rest, list) = CertificateRevocationList::from_der(&der).map_err(|_| unreadable())?;
-        if !rest.is_empty() {
-            return Err(unreadable());
+        let blocks = pem::blocks(&bytes).into_iter().filter(|block| block.label.ends_with("CRL"));
+        let lists = Vec::from_iter(blocks.map(|block| block.der));
+        let mut serials = HashSet::new();
+        for der in if lists.is_empty() { vec![bytes] } else { lists } {
+            let Ok(([], list)) = CertificateRevocationList::from_der(&der) else { return Err(unreadable()) };
+            serials.extend(list.iter_revoked_certificates().map(|one| without_zeros(one.raw_serial()).to_vec()));
         }
-        let serials = list.iter_revoked_certificates().map(|one| without_zeros(one.raw_serial()).to_vec());
-        Ok(RevokedSerials(serials.collect()))
+        Ok(RevokedSerials(serials))
     }
 
     pub(crate) fn contains(&self, certificate: &Certificate) -> bool {
