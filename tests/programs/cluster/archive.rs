@@ -31,12 +31,12 @@ async fn keys_of_the_v2_api_fail_status_metrics_and_doctor_while_they_exist() {
     let server = Server::start(&scratch.path().join("data"), &[&archive, "--enable-v2"]).await;
     let status = || etcdctl(server.port, &["archive", "status", "--wait=60s", "--command-timeout=60s"]);
     status().expect("no key is lacking");
-    assert_eq!(http(server.port, "PUT", "/v2/keys/_hidden?value=1").0, 201);
+    assert_eq!(http(server.port, "PUT", "/v2/keys/folder/_hidden?value=1").0, 201);
     assert!(status().expect_err("a key is lacking").contains("keys of the v2 API"));
     assert_eq!(gauges(server.port), [true, false]);
     let finding = "quorate_finding{kind=\"archive-failing\",level=\"critical\"";
     until("the finding", async || http(server.port, "GET", "/metrics").1.contains(finding).then_some(())).await;
-    assert_eq!(http(server.port, "DELETE", "/v2/keys/_hidden").0, 200);
+    assert_eq!(http(server.port, "DELETE", "/v2/keys/folder/_hidden").0, 200);
     status().expect("the key is gone");
     assert_eq!(gauges(server.port), [false, true]);
 }

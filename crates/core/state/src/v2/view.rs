@@ -84,6 +84,11 @@ impl TreeView {
         !self.has_children(&Key::of(path))
     }
 
+    /// Whether there is more than directories below a path. Those stay when their keys are deleted.
+    pub fn has_values_below(&self, path: &str) -> bool {
+        self.subtree(&Key::of(path)).any(|(_, node)| !node.is_directory())
+    }
+
     pub(super) fn error(&self, code: ErrorCode, cause: impl Into<String>) -> V2Error {
         V2Error { code, cause: cause.into(), index: self.index }
     }

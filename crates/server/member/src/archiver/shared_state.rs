@@ -122,7 +122,7 @@ impl SharedArchiveState {
         let unseen_lag = left_behind_for.filter(|_| status.is_writing);
         let lag = self.marks.age_after(status.end.index, now).max(unseen_lag).unwrap_or_default();
         let is_unshared = self.is_unshared.load(Relaxed);
-        let has_v2_keys = !view.v2().is_empty_below(state::v2::KEYS_PREFIX);
+        let has_v2_keys = view.v2().has_values_below(state::v2::KEYS_PREFIX);
         let check_failure = self.check_failure.lock().clone();
         // What may last for long comes last, so that it hides no new fault.
         let errors = [

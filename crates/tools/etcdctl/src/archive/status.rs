@@ -10,6 +10,7 @@ use client::{Client, Code, methods};
 use ctl_common::archive::wants_json;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use proto::calls::ARCHIVE_LACKS_V2_KEYS;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
 use proto::states::ArchiveProblem;
@@ -61,7 +62,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = began.elapsed();
             found = match ask(ctx, clients, &found.endpoint).await? {
-                Ok(again) if again.status.is_authoritative() => again,
+                Ok(again) if again.status.is_authoritative() && found.status.error != ARCHIVE_LACKS_V2_KEYS => again,
                 _ => find_writer(ctx, clients).await?,
             };
         }
@@ -120,7 +121,7 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
     let (mut others, mut failure) = (Vec::new(), None);
     for endpoint in ctx.endpoints() {
         match ask(ctx, clients, endpoint).await? {
-            Ok(found) if found.status.is_authoritative() => return Ok(found),
+            Ok(found) if found.status.is_authoritative() => return Ok(with_v2_error(found, &others)),
             Ok(found) => others.push(found),
             Err(error) => failure = failure.or(Some((endpoint.clone(), error))),
         }
@@ -137,7 +138,7 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
     while let Some((endpoint, own, answer)) = answers.next().await {
         clients.extend(own);
         match answer? {
-            Ok(found) if found.status.is_authoritative() => return Ok(found),
+            Ok(found) if found.status.is_authoritative() => return Ok(with_v2_error(found, &others)),
             Ok(found) => others.push(found),
             Err(error) => failure = failure.or(Some((endpoint, error))),
         }
@@ -151,6 +152,14 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
         (None, Some((_, error))) => Err(error.into()),
         (None, None) => Err(Exit::error("no endpoints")),
     }
+}
+
+/// A writer of release 0.4.0 does not notice keys of the v2 API, but every later member does.
+fn with_v2_error(mut writer: Found, others: &[Found]) -> Found {
+    if writer.status.error.is_empty() && others.iter().any(|other| other.status.error == ARCHIVE_LACKS_V2_KEYS) {
+        ARCHIVE_LACKS_V2_KEYS.clone_into(&mut writer.status.error);
+    }
+    writer
 }
 
 /// A client URL of each member that has not answered. Empty if none has, since nobody could tell the members then.
