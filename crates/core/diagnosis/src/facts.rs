@@ -22,7 +22,8 @@ const PUBLIC_ERRORS: [&str; 4] = ["", ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED, A
 pub fn add(cluster: &mut ClusterFacts, new: MemberFacts) {
     match cluster.facts.iter_mut().find(|known| known.id == new.id) {
         Some(known) if new.detail() > known.detail() => *known = new,
-        Some(_) => {}
+        // A member of release 0.4.0 drops this field from the facts that it passes on.
+        Some(known) => known.passwords = known.passwords.take().or(new.passwords),
         None => cluster.facts.push(new),
     }
 }

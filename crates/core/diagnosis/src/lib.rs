@@ -87,6 +87,11 @@ pub fn has_tried_all_voters(facts: &ClusterFacts) -> bool {
     requests::untried(&Cluster::of(facts)).all(|member| member.is_learner)
 }
 
+/// Whether the members are still looking for empty passwords, which they begin when they are first asked.
+pub fn is_checking_passwords(facts: &ClusterFacts) -> bool {
+    passwords::is_checking(&Cluster::of(facts))
+}
+
 /// A row for each member, from which [`autopilot::readiness`] tells what the cluster can do without.
 pub fn readiness(facts: &ClusterFacts) -> Vec<MemberReadiness> {
     readiness::rows(&Cluster::of(facts))

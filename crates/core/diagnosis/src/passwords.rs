@@ -22,8 +22,16 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 }
 
 pub(crate) fn unchecked(cluster: &Cluster<'_>) -> Option<String> {
-    let users = newest(cluster).map(|facts| facts.unchecked_count).filter(|users| *users > 0)?;
-    Some(format!("whether the password of {} is empty (the check is still running)", count(users, "user")))
+    let Some(facts) = newest(cluster) else {
+        let has_users = cluster.reporting().any(|facts| facts.has_users);
+        return has_users.then(|| "whether a password is empty (no member that answers can check that)".to_owned());
+    };
+    let users = count(facts.unchecked_count, "user");
+    is_checking(cluster).then(|| format!("whether the password of {users} is empty (the check is still running)"))
+}
+
+pub(crate) fn is_checking(cluster: &Cluster<'_>) -> bool {
+    newest(cluster).is_some_and(|facts| facts.unchecked_count > 0)
 }
 
 /// A member that is behind may still have an old password. Among the others, the one that knows most counts.

@@ -644,3 +644,14 @@ fn trouble_of_clients_counts_only_as_a_pattern() {
     assert_eq!(after(|cluster| cluster.facts[0].episodes = vec![of_proxy]), [""; 0]);
     assert_eq!(harmless, <[Vec<String>; 7]>::default());
 }
+
+#[test]
+fn facts_about_passwords_are_completed_or_named_as_missing() {
+    let mut relayed = healthy();
+    relayed.facts.iter_mut().for_each(|facts| (facts.has_users, facts.passwords) = (true, None));
+    assert!(diagnose(&relayed).unchecked.iter().any(|gap| gap.starts_with("whether a password is empty")));
+    let passwords = Some(proto::quoratepb::PasswordFacts { unchecked_count: 1, ..Default::default() });
+    let direct = MemberFacts { passwords, ..relayed.facts[1].clone() };
+    facts::add(&mut relayed, direct);
+    assert!(crate::is_checking_passwords(&relayed));
+}

@@ -8,6 +8,8 @@ mod survey;
 mod text;
 mod trials;
 
+use std::time::{Duration, Instant};
+
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
 use ctl_common::print::Format;
@@ -25,6 +27,9 @@ use survey::Survey;
 const WARNING: u8 = 1;
 const CRITICAL: u8 = 2;
 const UNKNOWN: u8 = 3;
+/// After its start, a member needs about a quarter of a second for each password that it checks.
+const PASSWORDS_WAIT: Duration = Duration::from_secs(30);
+const PASSWORDS_PAUSE: Duration = Duration::from_secs(2);
 /// The advised commands get these flags if this one has them.
 const REPEATED_FLAGS: [&str; 6] =
     ["context", "cacert", "cert", "key", "insecure-transport", "insecure-skip-tls-verify"];
@@ -67,8 +72,16 @@ async fn examine(invocation: &Invocation, ctx: &Context) -> Result<Diagnosis, Ex
         return Err(Exit::bad_feature("doctor supports the output formats simple and json"));
     }
     let bundle = invocation.flags.is_given(BUNDLE).then(|| invocation.flags.get(BUNDLE));
-    let survey = Survey::take(ctx, bundle.is_some()).await?;
-    let mut diagnosis = diagnosis::diagnose(&survey.facts);
+    let began = Instant::now();
+    let (survey, mut diagnosis) = loop {
+        let survey = Survey::take(ctx, bundle.is_some()).await?;
+        let diagnosis = diagnosis::diagnose(&survey.facts);
+        let is_open = diagnosis.findings.is_empty() && diagnosis::is_checking_passwords(&survey.facts);
+        if !is_open || began.elapsed() > PASSWORDS_WAIT {
+            break (survey, diagnosis);
+        }
+        tokio::time::sleep(PASSWORDS_PAUSE).await;
+    };
     for finding in &mut diagnosis.findings {
         let flags = connection_flags(invocation, ctx, survey.working_endpoints(finding.member_id));
         finding
@@ -80,12 +93,16 @@ async fn examine(invocation: &Invocation, ctx: &Context) -> Result<Diagnosis, Ex
         Format::Json => print(&format!("{}\n", diagnosis::to_json(&diagnosis)))?,
         _ => print(&text::of(&diagnosis, &survey.facts))?,
     }
-    let is_inconclusive = diagnosis.findings.is_empty() && !diagnosis::has_tried_all_voters(&survey.facts);
+    let gap = if diagnosis::has_tried_all_voters(&survey.facts) {
+        diagnosis::is_checking_passwords(&survey.facts).then_some("the members still check passwords; ask again later")
+    } else {
+        Some("writes and reads could not be tried at every voter")
+    };
     if let Some(path) = bundle {
         bundle::write(ctx, survey, path).await?;
     }
-    if is_inconclusive {
-        return Err(Exit::error("the diagnosis is incomplete: writes and reads could not be tried at every voter"));
+    if let Some(gap) = gap.filter(|_| diagnosis.findings.is_empty()) {
+        return Err(Exit::error(format!("the diagnosis is incomplete: {gap}")));
     }
     Ok(diagnosis)
 }

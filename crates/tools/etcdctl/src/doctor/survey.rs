@@ -78,6 +78,8 @@ impl Survey {
 
     async fn ask_others(&mut self, ctx: &Context, asks_all: bool) {
         let has_answered = |id| self.answers.iter().any(|(_, answer)| answer.member_id == id);
+        let lacks_passwords = self.facts.facts.iter().all(|facts| facts.passwords.is_none());
+        let asks_all = asks_all || (lacks_passwords && self.facts.facts.iter().any(|facts| facts.has_users));
         let is_known =
             |id| !asks_all && self.facts.facts.iter().any(|facts| facts.id == id && facts.detail() == Detail::All);
         let others = self.facts.members.iter().filter(|member| !has_answered(member.id) && !is_known(member.id));
