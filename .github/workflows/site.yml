@@ -26,7 +26,7 @@ jobs:
         with:
           init-shell: none
       - run: tests/install mdbook
-      - run: tests/site/run
+      - run: tests/deployment/site/run
       - run: packaging/site/build target/site
       - uses: actions/upload-pages-artifact@7b1f4a764d45c48632c6b24a0339c27f5614fb0b # v4.0.0
         with:

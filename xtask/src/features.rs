@@ -20,7 +20,7 @@ pub fn check() -> Result<(), BoxError> {
         }
     }
     if !wrong.is_empty() {
-        let advice = "list these libraries in tests/cargo-features/Cargo.toml, and `features` among the crate's dev-dependencies";
+        let advice = "list these libraries in tests/support/cargo-features/Cargo.toml, and `features` among the crate's dev-dependencies";
         return Err(format!("features differ:\n  {}\n{advice}", wrong.join("\n  ")).into());
     }
     println!("features: each of {} crates resolves the same features as the workspace", names.len());

@@ -5,7 +5,7 @@ use crate::{BoxError, cargo, root};
 use std::collections::BTreeSet;
 
 /// The folders whose crates do no I/O by themselves. The simulation runs the same code.
-const PURE: [&str; 3] = ["crates/base/", "crates/core/", "tests/sim"];
+const PURE: [&str; 3] = ["crates/base/", "crates/core/", "tests/faults/sim"];
 
 /// Packages that no pure crate may need, directly or indirectly, except in its tests.
 const FORBIDDEN: [&str; 9] = ["tokio", "hyper", "tonic", "rustls", "clap", "axum", "h2", "mio", "tower"];

@@ -1,4 +1,4 @@
-//! Who may see what of a diagnosis. `tests/doctor` tests the findings.
+//! Who may see what of a diagnosis. `tests/faults/doctor` tests the findings.
 
 use super::{base64, start};
 use crate::common::until;

@@ -1,4 +1,4 @@
-//! The console's listener, without a browser. `tests/console` tests the pages.
+//! The console's listener, without a browser. `tests/deployment/console` tests the pages.
 
 mod audit;
 mod cluster;

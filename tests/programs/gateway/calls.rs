@@ -8,7 +8,7 @@ use testkit::gateway::replay;
 fn recorded_calls_replay() {
     // The calls were recorded with etcd's default.
     let server = server(&["--cors=*"]);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transcripts/gateway");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility/transcripts/gateway");
     let report = replay::replay(&folder, &server.address).expect("readable");
     assert!(report.wrong.is_empty(), "{}", report.wrong.join("\n"));
     assert_eq!(report.same + report.expected, 162);

@@ -1,4 +1,4 @@
-//! The continuous archive in a folder, with the three programs. `tests/archive` has clusters and object storage.
+//! The continuous archive in a folder, with the three programs. `tests/faults/archive` has clusters and object storage.
 
 use crate::programs;
 use serde_json::{Value, json};

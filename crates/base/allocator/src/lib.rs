@@ -3,7 +3,7 @@
 //! glibc has such a cache too, but it holds seven blocks of a size, which only an environment variable can change. The
 //! server begins and ends calls in batches of dozens, so most blocks would go through the arenas and their locks.
 //!
-//! `tests/sanitizer/run` runs the tests of this crate under AddressSanitizer.
+//! `tests/faults/sanitizer/run` runs the tests of this crate under AddressSanitizer.
 
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 

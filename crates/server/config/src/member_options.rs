@@ -136,9 +136,9 @@ mod tests {
     #[test]
     fn the_newest_releases_are_reported() {
         for (compat, references) in [
-            (Compat::V3_5, include_str!("../../../../tests/references/3.5/go.mod")),
-            (Compat::V3_6, include_str!("../../../../tests/references/3.6/go.mod")),
-            (Compat::V3_7, include_str!("../../../../tests/references/3.7/go.mod")),
+            (Compat::V3_5, include_str!("../../../../tests/support/references/3.5/go.mod")),
+            (Compat::V3_6, include_str!("../../../../tests/support/references/3.6/go.mod")),
+            (Compat::V3_7, include_str!("../../../../tests/support/references/3.7/go.mod")),
         ] {
             let module = format!("\tgo.etcd.io/etcd/server/v3 v{} ", version(compat));
             assert!(references.contains(&module), "{module}");

@@ -46,17 +46,17 @@ pub fn comparisons() -> Vec<Suite> {
             .short(
                 Shared,
                 "{checked}/e2e interchange --ours {checked} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
-                 tests/v2-backup/run --ours {checked} {3.4}
-                 tests/key-index/run --ours {checked} {3.7}",
+                 tests/compatibility/v2-backup/run --ours {checked} {3.4}
+                 tests/compatibility/key-index/run --ours {checked} {3.7}",
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work")
-            .short(Shared, "tests/released/run --ours {checked}"),
+            .short(Shared, "tests/compatibility/released/run --ours {checked}"),
         suite("tls", "TLS works between Quorate, etcd and curl")
             .needs(&[Program("curl"), Program("openssl")])
-            .short(Shared, "tests/tls/run --ours {checked} {3.5.1}"),
+            .short(Shared, "tests/compatibility/tls/run --ours {checked} {3.5.1}"),
         suite("tls-table", "the same certificates are accepted as by Go's library")
             .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
-            .short(Shared, "tests/tls/table/run --ours {checked}"),
+            .short(Shared, "tests/compatibility/tls/table/run --ours {checked}"),
     ]
 }
 
@@ -86,12 +86,12 @@ pub fn mixed_clusters() -> Vec<Suite> {
                 "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",
             ),
         suite("entries", "each release of etcd applies every kind of log entry that Quorate proposes beside it")
-            .short(Shared, "tests/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7}")
-            .full(Shared, "tests/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --full"),
+            .short(Shared, "tests/compatibility/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7}")
+            .full(Shared, "tests/compatibility/entries/run --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --full"),
         suite("trial", "a learner of Quorate compares and archives the data of etcd's members, which don't notice it")
             .needs(&[Program("curl"), Program("openssl")])
-            .short(Shared, "tests/trial/run --ours {checked} {3.5} {3.6} {3.7}")
-            .full(Shared, "tests/trial/run --ours {checked} {3.5} {3.6} {3.7} --full"),
+            .short(Shared, "tests/compatibility/trial/run --ours {checked} {3.5} {3.6} {3.7}")
+            .full(Shared, "tests/compatibility/trial/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite(
             "mixed-failover",
             "beside etcd or earlier releases, no write is applied twice, and no more requests fail",

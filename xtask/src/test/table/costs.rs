@@ -7,7 +7,7 @@ use crate::test::suite::{Suite, suite};
 /// Verdicts about memory and speed.
 pub fn resources() -> Vec<Suite> {
     vec![
-        suite("micro", "no microbenchmark takes 10 % more instructions than tests/bench/accepted.txt says")
+        suite("micro", "no microbenchmark takes 10 % more instructions than tests/speed/bench/accepted.txt says")
             .needs(&[Installed("valgrind")])
             .full(Background, "{release}/micro check"),
         suite("transfer", "a large database reaches a new member with bounded memory at both ends")
@@ -16,24 +16,24 @@ pub fn resources() -> Vec<Suite> {
             .full(Shared, "{checked}/e2e transfer --ours {release} --mib 2048"),
         suite("million-keys", "a million keys are imported, exported and searched quickly and in bounded memory")
             .needs(&[Disk])
-            .full(Alone, "tests/million-keys/run --ours {release}"),
+            .full(Alone, "tests/speed/million-keys/run --ours {release}"),
         suite("archive-cost", "a large database is archived and restored in bounded memory")
             .outer(&[
-                "tests/archive",
+                "tests/faults/archive",
                 "crates/core/archive",
                 "crates/net/archivestore",
                 "crates/server/member/src/archiver",
                 "crates/tools/etcdutl/src/archive",
             ])
             .needs(&[Disk])
-            .short(Shared, "tests/archive/cost --ours {checked} --bench {debug}/bench --rounds 0 --mib 512")
-            .full(Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
+            .short(Shared, "tests/faults/archive/cost --ours {checked} --bench {debug}/bench --rounds 0 --mib 512")
+            .full(Alone, "tests/faults/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
         suite(
             "overload",
             "clients that list everything don't exhaust a member's memory; in full, nor delay small calls",
         )
         .outer(&[
-            "tests/bench",
+            "tests/speed/bench",
             "crates/net/memory-budget",
             "crates/net/httpserver",
             "crates/server/admission",
@@ -53,38 +53,38 @@ pub fn resources() -> Vec<Suite> {
         ),
         suite("misbehaving-clients", "clients that don't read, don't finish or leak harm nobody else, by any call")
             .needs(&[Root])
-            .full(Alone, "tests/misbehaving-clients/run --ours {release} --full"),
+            .full(Alone, "tests/faults/misbehaving-clients/run --ours {release} --full"),
         suite("wakeups", "a write takes no more sleeps and system calls with 32 client threads than with 2")
             .outer(&[
-                "tests/wakeups",
+                "tests/speed/wakeups",
                 "crates/server/runtime",
                 "crates/server/member",
                 "crates/server/serve/src/clients",
             ])
             .needs(&[Root, Program("strace")])
-            .short(Shared, "tests/wakeups/run --ours {checked}"),
+            .short(Shared, "tests/speed/wakeups/run --ours {checked}"),
         suite("contention", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
-            .full(Shared, "tests/contention/run --ours {release}"),
+            .full(Shared, "tests/speed/contention/run --ours {release}"),
         suite("fairness", "a user gets its share beside one that writes without pause")
             .needs(&[Disk])
             .full(Alone, "{release}/bench fairness --server ours={release}/etcd --seconds 5 --rounds 3"),
         suite("services-cost", "10,000 health checks are cheap; a DNS answer costs a fifth of CoreDNS's and Consul's")
             .needs(&[Installed("services"), Installed("services-full"), Installed("references"), Program("dig")])
-            .full(Alone, "tests/services/cost --ours {release}"),
+            .full(Alone, "tests/deployment/services/cost --ours {release}"),
         // The hour passes by a clock that skips the pauses between polls. The second run is in real time.
         suite("console-hour", "pages of the console that stay open for an hour don't grow")
             .needs(&[Installed("console"), Installed("browser")])
             .full(
                 Shared,
-                "tests/console/run --ours {release} --only cost --keys 20000 --minutes 60
-                 tests/console/run --ours {release} --only cost --keys 20000 --minutes 5 --full",
+                "tests/deployment/console/run --ours {release} --only cost --keys 20000 --minutes 60
+                 tests/deployment/console/run --ours {release} --only cost --keys 20000 --minutes 5 --full",
             ),
         suite("console-cost", "the console is small and quick with a million keys")
             .needs(&[Installed("console"), Installed("browser")])
             .full(
                 Alone,
-                "tests/console/run --ours {release} --only cost --keys 1000000 --rounds 9 --first-view-ms 300",
+                "tests/deployment/console/run --ours {release} --only cost --keys 1000000 --rounds 9 --first-view-ms 300",
             ),
     ]
 }

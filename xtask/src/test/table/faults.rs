@@ -59,7 +59,8 @@ pub fn faults() -> Vec<Suite> {
                 "QUORATE_OPERATIONS=100000 cargo test -p quorate -p mvcc usage_equals_a_full_count | tee $TMPDIR/out
                  grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
-        suite("sanitizer", "the allocator's cache passes AddressSanitizer").short(Background, "tests/sanitizer/run"),
+        suite("sanitizer", "the allocator's cache passes AddressSanitizer")
+            .short(Background, "tests/faults/sanitizer/run"),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
             .short(Shared, "{checked}/e2e crash --ours {checked} --cycles 10")
@@ -68,14 +69,14 @@ pub fn faults() -> Vec<Suite> {
             .short(Shared, "{checked}/e2e failpoints --ours {checked}"),
         suite("robustness", "etcd's own robustness tests find no violation")
             .needs(&[Root, Installed("robustness")])
-            .full(Alone, "tests/robustness/run --ours {checked}"),
+            .full(Alone, "tests/faults/robustness/run --ours {checked}"),
         suite(
             "planted",
             "the tests of the crates catch planted bugs; the short form only checks that the patches apply",
         )
         .needs(&[Registry, Program("git"), Program("rsync")])
-        .short(Background, "tests/planted/run --check")
-        .full(Background, "tests/planted/run"),
+        .short(Background, "tests/mutations/planted/run --check")
+        .full(Background, "tests/mutations/planted/run"),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(
@@ -94,15 +95,15 @@ pub fn faults() -> Vec<Suite> {
             "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it",
         )
         .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
-        .short(Shared, "tests/doctor/run --ours {checked} {3.6}")
-        .full(Shared, "tests/doctor/run --ours {checked} {3.6} --full"),
+        .short(Shared, "tests/faults/doctor/run --ours {checked} {3.6}")
+        .full(Shared, "tests/faults/doctor/run --ours {checked} {3.6} --full"),
         suite("damage", "real members never serve damaged data, and repair themselves or say what to do")
-            .short(Shared, "tests/damage/run --ours {checked} {3.7}")
-            .full(Shared, "tests/damage/run --ours {checked} {3.7} --full"),
+            .short(Shared, "tests/faults/damage/run --ours {checked} {3.7}")
+            .full(Shared, "tests/faults/damage/run --ours {checked} {3.7} --full"),
         suite("autopilot", "real members found, join and repair their cluster, also beside etcd, and place its leader")
             .needs(&[Program("cc"), Program("openssl")])
-            .short(Shared, "tests/autopilot/run --ours {checked} {3.5} {3.7}")
-            .full(Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
+            .short(Shared, "tests/faults/autopilot/run --ours {checked} {3.5} {3.7}")
+            .full(Alone, "tests/faults/autopilot/run --ours {checked} {3.5} {3.7} --full"),
         suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(Shared, "{checked}/operator-real --ours {checked} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
@@ -140,8 +141,8 @@ pub fn faults() -> Vec<Suite> {
         ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
-            .short(Shared, "tests/archive/run --ours {checked} {3.7}")
-            .full(Shared, "tests/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
+            .short(Shared, "tests/faults/archive/run --ours {checked} {3.7}")
+            .full(Shared, "tests/faults/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
     ]
 }
 
@@ -161,6 +162,6 @@ pub fn bad_input() -> Vec<Suite> {
             .short(Shared, "{checked}/e2e attacks --ours {checked} {3.5.1}"),
         suite("fuzz", "no decoder panics on inputs that are guided by coverage; `cargo test` gives them random ones")
             .needs(&[Installed("fuzz")])
-            .full(Background, "tests/fuzz/run 60"),
+            .full(Background, "tests/faults/fuzz/run 60"),
     ]
 }

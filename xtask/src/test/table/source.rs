@@ -50,7 +50,7 @@ pub fn source() -> Vec<Suite> {
             .short(Shared, "tests/cargo-test"),
         suite("fmt", "the Rust code is formatted").short(
             Background,
-            "for folder in . recipes/rust tests/clients/rust crates/core/*/fuzz; do
+            "for folder in . recipes/rust tests/compatibility/clients/rust crates/core/*/fuzz; do
                (cd $folder && cargo fmt --check $([ $folder != . ] || echo --all))
              done",
         ),
@@ -91,16 +91,16 @@ pub fn source() -> Vec<Suite> {
         suite("links", "the links of the documentation lead somewhere").short(Background, "{xtask} links"),
         suite("site", "the manual's site has all pages and no dead link, and loads nothing from other hosts")
             .needs(&[Installed("mdbook")])
-            .short(Background, "tests/site/run"),
+            .short(Background, "tests/deployment/site/run"),
         suite("python", "typed Python code has no errors")
             .needs(&[Installed("python")])
             .short(Background, "tests/python-lint"),
         suite("console-types", "the console's modules have the right types")
             .needs(&[Installed("console")])
-            .short(Background, "{cache}/console/node_modules/.bin/tsc -p tests/console"),
+            .short(Background, "{cache}/console/node_modules/.bin/tsc -p tests/deployment/console"),
         suite("go-vet", "the Go code that starts servers has no warnings").needs(&[Registry, Program("go")]).short(
             Background,
-            "cd tests/kubernetes/upstream
+            "cd tests/compatibility/kubernetes/upstream
                  diff <(gofmt -l server envtest ../../clients/go/{failover,limits}) /dev/null
                  go vet -C ../../clients/go ./failover ./limits
                  go vet go.etcd.io/etcd/server/v3/embed",
@@ -110,9 +110,9 @@ pub fn source() -> Vec<Suite> {
             .short(
                 Background,
                 "shellcheck .ci/run .github/toolchains xtask/src/test/*.sh crates/tools/etcdutl/src/setup/{install.sh,machines/agent.sh} \\
-                 tests/{cargo-test,clippy,environment,install,python-lint,user-features,harness.sh,console/install} \\
-                 tests/{arm64,fuzz,sanitizer}/run tests/packages/{publish,replace-units} tests/{kubernetes/upstream,robustness}/build \\
-                 tests/faults/firewall \\
+                 tests/{cargo-test,clippy,environment,install,python-lint,user-features} tests/support/{harness.sh,faults/firewall} \\
+                 tests/deployment/{arm64/run,console/install,packages/{publish,replace-units}} \\
+                 tests/faults/{fuzz/run,sanitizer/run,robustness/build} tests/compatibility/kubernetes/upstream/build \\
                  packaging/{advisories,architecture,build,publish,release,sbom,version}",
             ),
     ]

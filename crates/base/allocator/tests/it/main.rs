@@ -1,4 +1,4 @@
-//! A program whose global allocator is the cache. `tests/sanitizer/run` also runs it under AddressSanitizer, which
+//! A program whose global allocator is the cache. `tests/faults/sanitizer/run` also runs it under AddressSanitizer, which
 //! reports any access outside a live block, and each block that an ended thread has not returned.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -1,7 +1,7 @@
 //! Runs the test scripts of etcd-io/raft, which are not part of this repository.
 //!
 //! `QUORATE_RAFT_SCRIPTS` names the folder of the Go module: the `Dir` that `go mod download -json go.etcd.io/raft/v3`
-//! prints in `tests/references/3.7`. All output is compared, except lines that begin with a log level, because log
+//! prints in `tests/support/references/3.7`. All output is compared, except lines that begin with a log level, because log
 //! texts differ.
 
 use std::collections::BTreeMap;

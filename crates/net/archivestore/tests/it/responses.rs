@@ -1,5 +1,5 @@
 //! How the documented responses of each service are understood, against a server that follows a script.
-//! `tests/archive` tests with real servers.
+//! `tests/faults/archive` tests with real servers.
 
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ import { DEPTH_MAX, guessField, readMessage } from "./protobuf.js";
 /** @import { Message, WireValue } from "./protobuf.js" */
 
 /**
- * The content of schema.json, which tests/console/kubernetes-schema.js writes. Each field number has "name type". An
+ * The content of schema.json, which tests/deployment/console/kubernetes-schema.js writes. Each field number has "name type". An
  * empty name puts the fields of the type in its place. Before the type, `*` marks a list, `#` a map, and `?` a value
  * that is left out if zero.
  * @typedef {{kinds: Record<string, string | undefined>, messages: Record<string, Record<number, string | undefined> |

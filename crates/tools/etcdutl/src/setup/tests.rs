@@ -1,4 +1,4 @@
-//! The directory over the years, and after interruptions. tests/production runs clusters with its files.
+//! The directory over the years, and after interruptions. tests/deployment/production runs clusters with its files.
 
 use std::collections::BTreeMap;
 use std::fs;

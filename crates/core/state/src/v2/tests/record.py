@@ -9,7 +9,7 @@ rewritten with what it answered. See scripts.rs for the commands.
 import http.client, json, os, re, shutil, sys, tempfile, threading, time, urllib.parse
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[6] / "tests"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[6] / "tests/support"))
 from harness import Server, retry
 
 CLIENT, PEER = 21579, 21580

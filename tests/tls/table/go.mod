@@ -1,6 +1,0 @@
-module quorate/tests/tls/table
-
-go 1.27
-
-// The verdicts must be those of etcd, whose releases have these defaults.
-godebug default=go1.26
