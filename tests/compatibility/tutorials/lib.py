@@ -2,7 +2,7 @@
 
     def run():
         one, two = Machine("192.168.1.201", name="one"), Machine("192.168.1.202", name="two")
-        with row("001", 8):
+        with row(8):
             expect(one.sh('etcdctl set hello "world"'), "world")
 
 A test runs each command of commands.txt in its row, and the runner checks at the end that none is missing. If a tutorial can't be followed,

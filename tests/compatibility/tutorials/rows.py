@@ -67,7 +67,7 @@ def load():
     documents = {}
     for line in (HERE / "commands.txt").read_text().splitlines():
         if line.startswith("== "):
-            name = line[3:6]
+            name = line.removeprefix("== ").partition(":")[0]
             rows = {}
             documents[name] = Document(name, rows, deviations.get(name, {}))
         elif line and not line.startswith("#"):
@@ -90,9 +90,9 @@ def begin(name):
 
 
 @contextlib.contextmanager
-def row(document, number):
+def row(number):
     """Attributes the commands in the `with` block to this row of the tutorial."""
-    assert running.name == document and str(number) in running.rows, f"{document} has no row {number}"
+    assert str(number) in running.rows, f"{running.name} has no row {number}"
     before, running.row = running.row, str(number)
     running.ran.setdefault(running.row, [])
     yield

@@ -119,7 +119,7 @@ pub fn faults() -> Vec<Suite> {
                 Shared,
                 "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 --jobs 6",
             ),
-        suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
+        suite("operator-can-stop", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
             .short(Shared, "{checked}/operator-real --answers --ours {checked} {3.7} --from 9 --seeds 3")
             .full(

@@ -92,26 +92,26 @@ def by_url(server, etcd2, etcd3):
     discovery.wait_for("ready to serve client requests")
     # So that the IDs are the document's.
     server.check("cat >/usr/local/bin/uuidgen && chmod +x /usr/local/bin/uuidgen", stdin=f"#!/bin/sh\necho {UUID}\n")
-    with row("004", 2):
+    with row(2):
         expect(server.sh("UUID=$(uuidgen)"), "")
         expect(server.sh("echo $UUID"), UUID)
-    with row("004", 3):
+    with row(3):
         expect(server.sh("curl -X PUT http://172.19.19.122:2379/v2/keys/discovery/${UUID}/_config/size -d value=2"),
                '{"action":"set","node":{"key":"/_etcd/discovery/0d8c6714-b4b1-4cc1-8ff4-d276f96d247f/_config/size","value":"2",'
                '"modifiedIndex":6,"createdIndex":6}}', {"6,": r"\d+,", "6}": r"\d+}"})
-    with row("004", 4):
+    with row(4):
         contains(server.sh(f"curl http://172.19.19.122:2379/v2/keys/discovery/{UUID}/_config/size").stdout, '"value":"2"')
-    with row("004", 5):
+    with row(5):
         for machine, scheme in ((etcd2, "https"), (etcd3, "http")):
             machine.write(CONF, conf(machine, BY_URL) + f"discovery: {scheme}://172.19.19.122:2379/v2/keys/discovery/{UUID}\n")
-    with row("004", 6):
+    with row(6):
         servers = start([etcd2, etcd3], CONF)
         for said in LOG.strip().splitlines():
             contains(servers[0].text, said)
     lines = [listed("68d21150076963a0", "etcd3", "172.19.19.124"), listed("7421510307215dd2", "etcd2", "172.19.19.123")]
-    with row("004", 7):
+    with row(7):
         retry(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines)))
-    with row("004", 8):
+    with row(8):
         expect(etcd3.sh("endpoints=172.19.19.124:2379,172.19.19.123:2379"), "")
         expect_status(etcd3.sh("etcdctl --endpoints=$endpoints endpoint status -w table"), COLUMNS,
                       {"172.19.19.124:2379": "68d21150076963a0", "172.19.19.123:2379": "7421510307215dd2"})
@@ -130,7 +130,7 @@ def by_service(machines):
     proxy = internet.run(world, "tunnel", "8888")
     proxy.wait_for("serving")
     etcd1, etcd2, etcd3 = machines
-    with row("004", 9):
+    with row(9):
         def token():
             expect(etcd1.sh("curl https://discovery.etcd.io/new?size=3", env={"https_proxy": f"http://{PROXY}:8888"}),
                    f"https://discovery.etcd.io/{TOKEN}", {TOKEN: "[0-9a-f]{32}"})
@@ -139,21 +139,21 @@ def by_service(machines):
     expect(etcd1.sh("unset https_proxy"), "")
     # So that the IDs are the document's.
     world.check(f"curl -X PUT http://127.0.0.1:2379/v2/keys/_etcd/registry/{TOKEN}/_config/size -d value=3")
-    with row("004", 10):
+    with row(10):
         for machine in machines:
             machine.write(CONF, conf(machine, BY_URL) +
                           f"discovery-proxy: http://{PROXY}:8888\ndiscovery: https://discovery.etcd.io/{TOKEN}\n")
-    with row("004", 11):
+    with row(11):
         servers = start(machines, CONF)
         contains(proxy.text, "CONNECT discovery.etcd.io:443")
         for said in ('discovery: using proxy "http://192.168.59.241:8888"', "found peer 72c1c6de2cd8a18d in the cluster",
                      "found peer 335a21e8bbfde639 in the cluster", "found self c5cd5d147247c226 in the cluster"):
             contains(servers[2].text, said)
     members = {"etcd3": "4ec2e078d2dd79af", "etcd1": "4f3cb37486cdc6d6", "etcd2": "558b1d86dce97a96"}
-    with row("004", 12):
+    with row(12):
         lines = [listed(member, name, MACHINES[name]) for name, member in members.items()]
         retry(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines), any_order=True))
-    with row("004", 13):
+    with row(13):
         expect(etcd3.sh("endpoints=172.19.19.122:2379,172.19.19.124:2379,172.19.19.123:2379"), "")
         expect_status(etcd3.sh("etcdctl --endpoints=$endpoints  endpoint status -w table"), COLUMNS,
                       {f"{MACHINES[name]}:2379": members[name] for name in ("etcd1", "etcd3", "etcd2")})
@@ -162,24 +162,24 @@ def by_service(machines):
 
 def by_dns(machines):
     etcd1, etcd2, etcd3 = machines
-    with row("004", 14):
+    with row(14):
         for machine in machines:
             text = f"search 8.8.8.8\nnameserver 172.19.19.124\nnameserver {PROXY}\n"
             machine.write("/etc/resolv.conf", text)
             expect(machine.sh("cat /etc/resolv.conf"), text)
     names(etcd3)
-    with row("004", 23):
+    with row(23):
         for machine in machines:
             machine.write(DNS, conf(machine, BY_DNS))
-    with row("004", 24):
+    with row(24):
         servers = [machine.start(f"etcd --config-file={DNS}") for machine in machines]
         for server in servers:
             server.wait_for("ready to serve client requests")
     members = {"etcd3": "5ee0e04e205fa694", "etcd2": "9a99a7e8e3abdf6a", "etcd1": "efb48b68f151a3b7"}
-    with row("004", 25):
+    with row(25):
         lines = [listed(member, name, f"{name}.hi-etcd.com") for name, member in members.items()]
         retry(lambda: expect(etcd1.sh("etcdctl member list"), "".join(lines)))
-    with row("004", 26):
+    with row(26):
         expect(etcd1.sh("endpoints=etcd1.hi-etcd.com:2379,etcd2.hi-etcd.com:2379,etcd3.hi-etcd.com:2379"), "")
         expect_status(etcd1.sh("etcdctl --endpoints=$endpoints  endpoint status -w table"), COLUMNS,
                       {f"{name}.hi-etcd.com:2379": members[name] for name in MACHINES})
@@ -191,22 +191,22 @@ def names(server):
 
     def records(service, port):
         return "".join(f"srv-host=_{service}._tcp.hi-etcd.com,{name}.hi-etcd.com,{port},0,100\n" for name in MACHINES)
-    with row("004", 15):
+    with row(15):
         server.write("/etc/dnsmasq.conf", records("etcd-server", 2380))
-    with row("004", 16):
+    with row(16):
         server.write("/etc/dnsmasq.conf", records("etcd-server", 2380) + records("etcd-client", 2379))
-    with row("004", 17):
+    with row(17):
         server.write("/etc/hosts", f"127.0.0.1 localhost\n{hosts}\n")
         contains(server.sh("cat /etc/hosts").stdout, hosts)
     server.check("cat >/usr/local/bin/systemctl && chmod +x /usr/local/bin/systemctl", stdin=SYSTEMCTL)
-    with row("004", 18):
+    with row(18):
         expect(server.sh("systemctl restart dnsmasq"), "")
         expect(server.sh("yum install bind-utils -y"), "/usr/bin/dig")
     for number, service, port in ((19, "etcd-server", 2380), (20, "etcd-client", 2379)):
-        with row("004", number):
+        with row(number):
             answer(server, f"SRV _{service}._tcp.hi-etcd.com", "\n".join(
                 f"_{service}._tcp.hi-etcd.com. 0 IN SRV 0 100 {port} {name}.hi-etcd.com." for name in MACHINES))
-    with row("004", 22):
+    with row(22):
         answer(server, "etcd1.hi-etcd.com etcd2.hi-etcd.com etcd3.hi-etcd.com", "\n".join(
             f"{name}.hi-etcd.com. 0 IN A {address}" for name, address in MACHINES.items()))
 

@@ -34,11 +34,11 @@ def run():
     machines = [Machine(address, name=name) for name, address in MACHINES.items()]
     for machine in machines:
         install(machine, CONF)
-    with row("003", 2):
+    with row(2):
         for machine in machines:
             machine.write(CONF, conf(machine))
     settings(machines[0])
-    with row("003", 5):
+    with row(5):
         services = [machine.unit(UNIT, wait=False) for machine in machines]
         for service in services:
             service.wait_ready()
@@ -55,9 +55,9 @@ def settings(machine):
         for each in said:
             contains(text, each)
         server.stop()
-    with row("003", 3):
+    with row(3):
         logged("ETCD_SNAPSHOT_COUNTER=5000 ETCD_NAME=one etcd --name two", "unrecognized environment variable", '"name":"two"')
-    with row("003", 4):
+    with row(4):
         logged("etcd", '"name":"default","data-dir":"default.etcd"', '"heartbeat-interval":"100ms","election-timeout":"1s"',
                '"local-member-id":"8e9e05c52164694d","cluster-id":"cdf818194e3a8c32"')
         # The --initial flags apply only to the first start.
@@ -72,9 +72,9 @@ def members(machine):
         machine.lead("a3ba19408fd4c829")
         expect(machine.sh(LIST), "\n".join([started("etcd3", "a3ba19408fd4c829", True), started("etcd1", "a8589aa8629b731b"),
                                             started("etcd2", "e4a3e95f72ced4a7")]))
-    with row("003", 6):
+    with row(6):
         retry(listed)
-    with row("003", 7):
+    with row(7):
         expect(machine.sh("etcdctl member list"), """
             Error:  client: etcd cluster is unavailable or misconfigured; error #0: dial tcp 127.0.0.1:4001: getsockopt: connection refused
             ; error #1: dial tcp 127.0.0.1:2379: getsockopt: connection refused
@@ -82,21 +82,21 @@ def members(machine):
             error #0: dial tcp 127.0.0.1:4001: getsockopt: connection refused
             error #1: dial tcp 127.0.0.1:2379: getsockopt: connection refused
             """, {"4001": "4001|2379", "2379": "4001|2379"}, status=2)
-    with row("003", 8):
+    with row(8):
         retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379"  cluster-health'), """
             member a3ba19408fd4c829 is healthy: got healthy result from http://192.168.2.212:2379
             member a8589aa8629b731b is healthy: got healthy result from http://192.168.2.210:2379
             member e4a3e95f72ced4a7 is healthy: got healthy result from http://192.168.2.211:2379
             cluster is healthy"""))
-    with row("003", 9):
+    with row(9):
         retry(listed)
 
 
 def removed(machine, service):
-    with row("003", 10):
+    with row(10):
         expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379" member update a8589aa8629b731b http://192.168.2.210:2380'),
                "Updated member with ID a8589aa8629b731b in cluster")
-    with row("003", 11):
+    with row(11):
         # Members are changed only after all have been connected for five seconds.
         retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379" member remove a8589aa8629b731b'),
                                   "Removed member a8589aa8629b731b from cluster"))
@@ -106,14 +106,14 @@ def removed(machine, service):
         machine.lead("e4a3e95f72ced4a7")
         expect(machine.sh('etcdctl --endpoints "http://192.168.2.211:2379" member list'),
                started("etcd3", "a3ba19408fd4c829") + "\n" + started("etcd2", "e4a3e95f72ced4a7", True))
-    with row("003", 12):
+    with row(12):
         retry(listed)
 
 
 def added(machine):
     """The new member's ID depends on the second in which it is added, and with it the order of all lists."""
     members = {"etcd3": "a3ba19408fd4c829", "etcd2": "e4a3e95f72ced4a7"}
-    with row("003", 13):
+    with row(13):
         new = add_member(machine, 'etcdctl --endpoints "http://192.168.2.211:2379" member add etcd1 http://192.168.2.210:2380', """
             Added member named etcd1 with ID baab0aae8b58c802 to cluster
 
@@ -123,19 +123,19 @@ def added(machine):
             """, "baab0aae8b58c802", members)
     members["etcd1"] = new
     names = sorted(members, key=lambda name: int(members[name], 16))
-    with row("003", 14):
+    with row(14):
         lines = {name: started(name, member, leads=name == "etcd2") for name, member in members.items()}
         lines["etcd1"] = f"{new}[unstarted]: peerURLs=http://192.168.2.210:2380"
         retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.211:2379" member list'),
                                   "\n".join(lines[name] for name in names)))
-    with row("003", 15):
+    with row(15):
         machine.sh("rm -rf /var/lib/etcd/etcd1")
-    with row("003", 16):
+    with row(16):
         # As the tutorial says, the log reports mismatched IDs if the file still has `new`.
         retry(lambda: contains(machine.unit(UNIT, wait=False).wait().stdout, "ID mismatch"))
         machine.check("rm -rf /var/lib/etcd/etcd1")
         machine.write(CONF, conf(machine).replace('STATE="new"', 'STATE="existing"'))
-    with row("003", 17):
+    with row(17):
         machine.unit(UNIT)
         lines["etcd1"] = started("etcd1", new)
         retry(lambda: expect(machine.sh(LIST), "\n".join(lines[name] for name in names)))

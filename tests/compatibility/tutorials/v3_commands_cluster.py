@@ -39,10 +39,10 @@ def start():
     machines = [Machine(address, name=name) for name, address in HOSTS.items()]
     for machine in machines:
         machine.check("ln -s /run/programs/etcd* /usr/bin")
-    with row("002", 35):
+    with row(35):
         for machine in machines:
             expect(machine.sh(VARIABLES), "")
-    with row("002", 36):
+    with row(36):
         servers = [serve(machine, number) for number, machine in enumerate(machines, 1)]
         for server, member in zip(servers, IDS.values()):
             contains(server.wait_for("ready to serve client requests"), f'"local-member-id":"{member}","cluster-id":"7e6769581016e8e2"')
@@ -52,7 +52,7 @@ def start():
 def use(machines, servers):
     """Runs the tutorial's commands for the cluster on the first machine."""
     first = machines[0]
-    with row("002", 38):
+    with row(38):
         for command in ("export ETCDCTL_API=3", ALL):
             expect(first.sh(command), "")
         retry(lambda: expect_members(first.sh("etcdctl --write-out=table --endpoints=$ENDPOINTS member list"), IDS))
@@ -76,32 +76,32 @@ def expect_members(result, members):
 
 
 def keys(first):
-    with row("002", 39):
+    with row(39):
         expect(first.sh('etcdctl --endpoints=$ENDPOINTS put foo "Hello World!"'), "OK")
-    with row("002", "40a"):
+    with row("40a"):
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS get foo"), "foo\nHello World!")
-    with row("002", "40b"):
+    with row("40b"):
         expect(first.sh('etcdctl --endpoints=$ENDPOINTS --write-out="json" get foo'), '{"header":{"cluster_id":9108364598328092898,'
                '"member_id":MEMBER,"revision":2,"raft_term":TERM},"kvs":[{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,'
                '"value":"SGVsbG8gV29ybGQh"}],"count":1}', {"MEMBER": r"\d+", "TERM": r"\d+"})
     first.check("for key in a b c; do etcdctl put $key of-$key; done")
-    with row("002", 41):
+    with row(41):
         # The comment in the text says that c is among them.
         expect(first.sh("etcdctl get a c"), "a\nof-a\nb\nof-b")
-    with row("002", "42a"):
+    with row("42a"):
         expect(first.sh('etcdctl get --from-key ""'), "a\nof-a\nb\nof-b\nc\nof-c\nfoo\nHello World!")
-    with row("002", "42b"):
+    with row("42b"):
         expect(first.sh("etcdctl get --from-key c"), "c\nof-c\nfoo\nHello World!")
-    with row("002", 43):
+    with row(43):
         expect(first.sh("etcdctl get --prefix --rev=4 foo"), "foo\nHello World!")
-    with row("002", "44a"):
+    with row("44a"):
         for number in "123":
             expect(first.sh(f"etcdctl --endpoints=$ENDPOINTS put web{number} value{number}"), "OK")
-    with row("002", "44b"):
+    with row("44b"):
         command = "etcdctl --endpoints=$ENDPOINTS get web -–prefix"
         expect(first.sh(command), "Error: unknown shorthand flag: 'â' in -–prefix\n...", USAGE, status=1)
         expect(first.sh(command, MEANT), "web1\nvalue1\nweb2\nvalue2\nweb3\nvalue3")
-    with row("002", "44c"):
+    with row("44c"):
         # A range that ends before it begins.
         expect(first.sh("etcdctl get –prefix /"), "")
         first.check("etcdctl put /a of-a")
@@ -109,23 +109,23 @@ def keys(first):
 
 
 def changes(first):
-    with row("002", "45a"):
+    with row("45a"):
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS put key myvalue"), "OK")
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS del key"), "1")
-    with row("002", "45b"):
+    with row("45b"):
         for number in "12":
             expect(first.sh(f"etcdctl --endpoints=$ENDPOINTS put k{number} value{number}"), "OK")
         command = "etcdctl --endpoints=$ENDPOINTS del k -–prefix"
         expect(first.sh(command), "Error: unknown shorthand flag: 'â' in -–prefix\n...", USAGE, status=1)
         expect(first.sh(command, MEANT), "2")
-    with row("002", "45c"):
+    with row("45c"):
         # Ends after two seconds, in which it could be interrupted.
         unwanted = first.start("etcdctl del –prefix /")
-    with row("002", 46):
+    with row(46):
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS put user1 bad"), "OK")
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS txn --interactive", stdin='value("user1") = "bad"\n\ndel user1\n\nput user1 good\n\n'),
                PROMPTS + "SUCCESS\n\n1")
-    with row("002", "45c"):
+    with row("45c"):
         expect(unwanted.wait(), "0")
         expect(first.sh("etcdctl del –prefix /", MEANT), "1")
 
@@ -142,31 +142,31 @@ def watches(first, machines):
             watcher.wait_for(said)
         watcher.stop()
         eventually("the watch is over", lambda: "\netcd_debugging_mvcc_watcher_total 1\n" not in first.check(metrics))
-    with row("002", "47a"):
+    with row("47a"):
         watch("etcdctl --endpoints=$ENDPOINTS watch stock1", ("stock1", "1000"))
-    with row("002", "47b"):
+    with row("47b"):
         watch("etcdctl --endpoints=$ENDPOINTS watch stock --prefix", ("stock1", "10"), ("stock2", "20"))
 
 
 def leases(first):
     shown = "2be7547fbc6a5afa"
-    with row("002", 48):
+    with row(48):
         lease = expect(first.sh("etcdctl --endpoints=$ENDPOINTS lease grant 300"), f"lease {shown} granted with TTL(300s)",
                        {shown: "[0-9a-f]{16}"})
-    with row("002", "49a"):
+    with row("49a"):
         expect(first.sh(f"etcdctl --endpoints=$ENDPOINTS put sample value --lease={shown}", lease), "OK")
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS get sample"), "sample\nvalue")
-    with row("002", "49b"):
+    with row("49b"):
         renewals = first.start(f"etcdctl --endpoints=$ENDPOINTS lease keep-alive {shown}", lease)
         renewals.wait_for(f"lease {lease[shown]} keepalived with TTL(300)")
         renewals.stop()
-    with row("002", "49c"):
+    with row("49c"):
         expect(first.sh(f"etcdctl --endpoints=$ENDPOINTS lease revoke {shown}", lease), f"lease {lease[shown]} revoked")
         expect(first.sh("etcdctl --endpoints=$ENDPOINTS get sample"), "")
 
 
 def locks(first):
-    with row("002", 50):
+    with row(50):
         holder = first.start("etcdctl --endpoints=$ENDPOINTS lock mutex1")
         holder.wait_for("mutex1/")
         waiter = first.start("etcdctl --endpoints=$ENDPOINTS lock mutex1")
@@ -179,11 +179,11 @@ def locks(first):
 
 
 def status(first):
-    with row("002", 51):
+    with row(51):
         expect_members(first.sh("etcdctl --write-out=table --endpoints=$ENDPOINTS member list"), IDS)
         expect_all(first, "etcdctl --write-out=table --endpoints=$ENDPOINTS endpoint status",
                    "etcdctl --write-out=table --endpoints=$ENDPOINTS endpoint health")
-    with row("002", 52):
+    with row(52):
         expect(first.sh("ENDPOINTS=$HOST_1:2379"), "")
         expect(plain(first.sh("etcdctl --endpoints=$ENDPOINTS snapshot save my.db")), "Snapshot saved at my.db")
         contains(first.sh("etcdctl --write-out=table --endpoints=$ENDPOINTS snapshot status my.db").stdout, "HASH")
@@ -201,22 +201,22 @@ def restore(hosts):
     hosts.check("ln -s /run/programs/etcd* /usr/bin")
     addresses = {f"host{number}": address for number, address in enumerate(hosts.addresses, 1)}
     hosts.check("cat >>/etc/hosts", stdin="".join(f"{address} {name}\n" for name, address in addresses.items()))
-    with row("002", 57):
+    with row(57):
         expect(hosts.sh("ENDPOINT=192.168.175.131:2379"), "")
         expect(plain(hosts.sh("ETCDCTL_API=3 etcdctl --endpoints $ENDPOINT snapshot save snapshot.db")), "Snapshot saved at snapshot.db")
-    with row("002", 58):
+    with row(58):
         # The end of a snapshot file is its hash, which a database does not have.
         hosts.check("head -c -32 snapshot.db >db")
         expect(plain(hosts.sh("etcdctl snapshot restore db --data-dir of-db")),
                f"{RESTORING}\n\nError: snapshot missing hash but --skip-hash-check=false", status=1)
         expect(plain(hosts.sh("etcdctl snapshot restore db --data-dir with-db --skip-hash-check")), RESTORING)
-    with row("002", 59):
+    with row(59):
         for number in "123":
             expect(plain(hosts.sh("ETCDCTL_API=3 etcdctl snapshot restore snapshot.db --name mN --initial-cluster m1=http://host1:2380,"
                                   "m2=http://host2:2380,m3=http://host3:2380 --initial-cluster-token etcd-cluster-1 "
                                   "--initial-advertise-peer-urls http://hostN:2380", {"mN": f"m{number}", "hostN": f"host{number}"})), RESTORING)
         expect(hosts.sh("ls -d m*"), "m1.etcd\nm2.etcd\nm3.etcd")
-    with row("002", 60):
+    with row(60):
         command = ("etcd --name mN --listen-client-urls http://hostN:2379 --advertise-client-urls http://hostN:2379 "
                    "--listen-peer-urls http://hostN:2380 &")
         contains(hosts.sh(command, {"N": "1", **AND}).stderr, "expected IP in URL for binding (http://host1:2380)")
@@ -228,19 +228,19 @@ def restore(hosts):
 
 def by_id(first):
     """Members are named by their IDs; the text has placeholders."""
-    with row("002", "61a"):
+    with row("61a"):
         expect(first.sh(ALL), "")
         expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"), IDS)
         expect_all(first, "etcdctl --endpoints=$ENDPOINTS --write-out=table endpoint status",
                    "etcdctl --endpoints=$ENDPOINTS --write-out=table endpoint health")
     member = IDS["machine-3"]
-    with row("002", "61b"):
+    with row("61b"):
         contains(first.sh("etcdctl member list").stdout, f"{member}, started, machine-3")
         command = "etcdctl member update memberID http://ip:2380"
         expect(first.sh(command), "Error: member ID is not provided", status=128)
         expect(first.sh(command, {"memberID": member, "http://ip": "--peer-urls=http://192.168.175.131"}),
                f"Member {member} updated in cluster 7e6769581016e8e2")
-    with row("002", "61c"):
+    with row("61c"):
         expect(first.sh("etcdctl member remove memberID"),
                'Error: bad member ID arg (strconv.ParseUint: parsing "memberID": invalid syntax), expecting ID in Hex', status=128)
         contains(first.sh("etcdctl member list").stdout, f"{member}, started, machine-3")
@@ -248,14 +248,14 @@ def by_id(first):
 
 
 def removed(first, machine, server):
-    with row("002", 62):
+    with row(62):
         expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"), IDS)
         # Members are changed only after all have been connected for five seconds.
         retry(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member remove 6d8e4e127db7ab6c"),
                                   "Member 6d8e4e127db7ab6c removed from cluster 7e6769581016e8e2"))
         server.wait()
         expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"), {n: IDS[n] for n in ("machine-3", "machine-4")})
-    with row("002", 63):
+    with row(63):
         again = machine.start(SERVE, AND).wait()
         for piece in ('"msg":"server error","error":"the member has been permanently removed from the cluster"',
                       '"msg":"data-dir used by this member must be removed"'):
@@ -266,7 +266,7 @@ def removed(first, machine, server):
 
 def added(first, machine):
     shown = "6eb8fc8f1b2e6002"
-    with row("002", 64):
+    with row(64):
         expect(first.sh("ENDPOINTS=${HOST_1}:2379,${HOST_2}:2379"), "")
         found = retry(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member add {NAME_3} --peer-urls=http://${HOST_3}:2380"), f"""
             Member {shown} added to cluster 7e6769581016e8e2
@@ -278,7 +278,7 @@ def added(first, machine):
             """, {shown: f" *{HEX}", '"CLUSTER"': '".*"'}))
         members = ["{NAME_3}=http://192.168.175.148:2380", "machine-4=http://192.168.175.132:2380", "machine-3=http://192.168.175.131:2380"]
         expect(Result("ETCD_INITIAL_CLUSTER", found['"CLUSTER"'].strip('"').replace(",", "\n"), "", 0), "\n".join(members), any_order=True)
-    with row("002", 65):
+    with row(65):
         machine.check("rm -rf /root/data.etcd")
         expect(machine.sh(VARIABLES, {"CLUSTER_STATE=new": "CLUSTER_STATE=existing"}), "")
         expect(machine.sh("THIS_NAME=${NAME_3}"), "")

@@ -1,4 +1,4 @@
-"""A single member with damage always has a way out, and `recover` says what that costs."""
+"""Scenarios in which no other member can repair the damage. `recover` must save what is intact, and say what is lost."""
 
 import base64
 import hashlib

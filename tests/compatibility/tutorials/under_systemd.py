@@ -55,7 +55,7 @@ def run():
     machines = [Machine(address, name=name) for name, address in MEMBERS.items()]
     for machine in machines:
         install(machine)
-    with row("000", 10):
+    with row(10):
         for machine in machines:
             machine.write("/etc/etcd/etcd.conf", conf(machine.name, MEMBERS[machine.name], MEMBERS))
     tokens(machines[0])
@@ -80,37 +80,37 @@ def conf(name, address, cluster, advertise="0.0.0.0"):
 
 def install(machine):
     machine.archive("3.2.7")
-    with row("000", 3):
+    with row(3):
         machine.write("/etc/profile.d/go.sh", "export PATH=/usr/local/go/bin/:$PATH\n")
-    with row("000", 4):
+    with row(4):
         expect(machine.sh("tar xf etcd-v3.2.7-linux-amd64.tar.gz -C /usr/local/"), "")
-    with row("000", 5):
+    with row(5):
         expect(machine.sh("ln -sv /usr/local/etcd-v3.2.7-linux-amd64/ /usr/local/etcd"),
                "'/usr/local/etcd' -> '/usr/local/etcd-v3.2.7-linux-amd64/'")
-    with row("000", 6):
+    with row(6):
         machine.write("/etc/profile.d/etcd.sh", "export PATH=/usr/local/etcd/:$PATH\n")
         machine.login()
         expect(machine.sh("command -v etcd etcdctl"), "/usr/local/etcd/etcd\n/usr/local/etcd/etcdctl")
-    with row("000", 7):
+    with row(7):
         expect(machine.sh("useradd -r -s /sbin/nologin etcd"), "")
-    with row("000", 8):
+    with row(8):
         expect(machine.sh("mkdir /data/lib/etcd/ -p"), "")
         expect(machine.sh("chown -R etcd:etcd /data/lib/etcd"), "")
 
 
 def service(machine):
-    with row("000", 12):
+    with row(12):
         machine.write(UNIT, SERVICE)
     machine.check("nft -f -", stdin=FIREWALL)
     machine.check("cat >/usr/local/bin/firewall-cmd && chmod +x /usr/local/bin/firewall-cmd", stdin=FIREWALL_CMD)
-    with row("000", 13):
+    with row(13):
         expect(machine.sh("firewall-cmd --zone=public --add-port=2379/tcp --permanent"), "success")
         expect(machine.sh("firewall-cmd --zone=public --add-port=2380/tcp --permanent"), "success")
 
 
 def tokens(machine):
     """A different cluster token gives different IDs for the same configuration."""
-    with row("000", 11):
+    with row(11):
         for number, token in enumerate(("etcd-cluster", "another")):
             server = machine.start(f"etcd --data-dir /tmp/{token} --initial-cluster-token {token}")
             text = server.wait_for("ready to serve client requests")
@@ -121,7 +121,7 @@ def tokens(machine):
 
 def start(machines):
     """Starts the service on all machines. It is ready when the members have found each other."""
-    with row("000", 12):
+    with row(12):
         services = [machine.unit(UNIT, wait=False) for machine in machines]
         for each in services:
             each.wait_ready()
@@ -136,7 +136,7 @@ def again(machines, cluster, advertise):
     for machine, (name, address), advertised in zip(machines, cluster.items(), advertise):
         machine.address(address)
         machine.check("rm -rf /data/lib/etcd/*")
-        with row("000", 10):
+        with row(10):
             machine.write("/etc/etcd/etcd.conf", conf(name, address, cluster, advertised))
     start(machines)
 
@@ -146,12 +146,12 @@ def replace(machines):
     members = {name: member_id(f"http://{address}:2380", "etcd-cluster") for name, address in cluster.items()}
     first, _, last = machines
     again(machines, cluster, cluster.values())
-    with row("000", 14):
+    with row(14):
         retry(lambda: expect(first.sh("etcdctl member remove 1609b5a3a078c227", {"1609b5a3a078c227": members["etcd2"]}),
                                   f"Removed member {members['etcd2']} from cluster"))
         last.processes[-1].wait()
     del members["etcd2"]
-    with row("000", 15):
+    with row(15):
         new = add_member(first, "etcdctl member add etcd2 http://192.168.2.56:2380", """
             Added member named etcd2 with ID b7d510356ee2e68b to cluster
 
@@ -159,10 +159,10 @@ def replace(machines):
             ETCD_INITIAL_CLUSTER="etcd0=http://192.168.2.55:2380,etcd2=http://192.168.2.56:2380,etcd1=http://192.168.2.54:2380"
             ETCD_INITIAL_CLUSTER_STATE="existing"
             """, "b7d510356ee2e68b", members)
-    with row("000", 16):
+    with row(16):
         last.sh("rm -rf /data/lib/etcd/*")
-    with row("000", 17):
-        with row("000", 10):
+    with row(17):
+        with row(10):
             last.write("/etc/etcd/etcd.conf", conf("etcd2", "192.168.2.56", cluster, "192.168.2.56").replace('"new"', '"existing"'))
         last.unit(UNIT)
         retry(lambda: contains(first.sh("etcdctl cluster-health").stdout, f"member {new} is healthy"))
@@ -171,9 +171,9 @@ def replace(machines):
 def health(machines):
     cluster = {"100": "172.16.200.100", "206": "172.16.200.206", "208": "172.16.200.208"}
     again(machines, cluster, ["0.0.0.0", "172.16.200.206", "172.16.200.208"])
-    with row("000", 18):
+    with row(18):
         retry(lambda: expect(machines[1].sh("curl http://172.16.200.206:2379/health"), '{"health": "true"}'))
-    with row("000", 19):
+    with row(19):
         retry(lambda: expect(machines[0].sh("etcdctl cluster-health"), """
             member 37460b828c8625a0 is healthy: got healthy result from http://0.0.0.0:2379
             member 52b98a730bb6d77c is healthy: got healthy result from http://172.16.200.208:2379

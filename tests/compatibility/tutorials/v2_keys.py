@@ -42,12 +42,12 @@ def run():
     master, node1, node2 = machines
     for machine in machines:
         install(machine)
-    with row("001", 5):
+    with row(5):
         for machine in machines:
             text = CONF.replace("NAME", machine.name, 1).replace("ADDRESS", MACHINES[machine.name])
             machine.write("/etc/etcd/etcd.conf", text)
             expect(machine.sh("cat /etc/etcd/etcd.conf"), text)
-    with row("001", 6):
+    with row(6):
         for service in [machine.unit("/usr/lib/systemd/system/etcd.service", wait=False) for machine in machines]:
             service.wait_ready()
     members(master)
@@ -58,7 +58,7 @@ def run():
 
 
 def members(master):
-    with row("001", 7):
+    with row(7):
         def listed():
             master.lead("b4b07e4c725567ef")
             expect(master.sh("etcdctl member list"), """
@@ -69,37 +69,37 @@ def members(master):
 
 
 def keys(master, node1, node2):
-    with row("001", 8):
+    with row(8):
         expect(master.sh('etcdctl set hello "world"'), "world")
-    with row("001", 9):
+    with row(9):
         for machine in (node1, node2):
             expect(machine.sh("etcdctl get hello"), "world")
-    with row("001", 10):
+    with row(10):
         retry(lambda: expect(master.sh("etcdctl cluster-health"), """
             member b4b07e4c725567ef is healthy: got healthy result from http://192.168.1.201:2379
             member de5365f8233167d3 is healthy: got healthy result from http://192.168.56.4:2379
             member f6e21250ef798b6d is healthy: got healthy result from http://192.168.56.3:2379
             cluster is healthy"""))
-    with row("001", 11):
+    with row(11):
         retry(lambda: expect(node1.sh("curl http://192.168.56.3:2379/health"), '{"health":"true"}'))
-    with row("001", 12):
+    with row(12):
         expect(master.sh("etcdctl rm hello"), "PrevNode.Value: world")
 
 
 def directories(master):
-    with row("001", 13):
+    with row(13):
         expect(master.sh("etcdctl mkdir testdir"), "")
-    with row("001", 14):
+    with row(14):
         expect(master.sh("etcdctl set testdir/test1 test1"), "test1")
         expect(master.sh("etcdctl set testdir/test2 test2"), "test2")
-    with row("001", 15):
+    with row(15):
         expect(master.sh("etcdctl ls testdir"), "/testdir/test2\n/testdir/test1", any_order=True)
-    with row("001", 16):
+    with row(16):
         expect(master.sh("etcdctl rmdir testdir"), "Error:  108: Directory not empty (/testdir) [N]", {"[N]": r"\[\d+\]"}, status=4)
 
 
 def watch(master, node1, node2):
-    with row("001", 17):
+    with row(17):
         # In the tutorial's order of commands, row 12 has already deleted the key.
         expect(node1.sh('etcdctl update hello "shijie"'), "Error:  100: Key not found (/hello) [N]", {"[N]": r"\[\d+\]"}, status=4)
         expect(master.sh('etcdctl set hello "world"'), "world")
@@ -113,17 +113,17 @@ def watch(master, node1, node2):
 
 def by_curl(master):
     index = {"INDEX": r"\d+"}
-    with row("001", 18):
+    with row(18):
         expect(master.sh('curl http://127.0.0.1:2379/v2/keys/message -XPUT -d value="Hello world"'),
                '{"action":"set","node":{"key":"/message","value":"Hello world","modifiedIndex":INDEX,"createdIndex":INDEX}}', index)
-    with row("001", 19):
+    with row(19):
         expect(master.sh("curl http://127.0.0.1:2379/v2/keys/message -XDELETE"),
                '{"action":"delete","node":{"key":"/message","modifiedIndex":NEXT,"createdIndex":INDEX},'
                '"prevNode":{"key":"/message","value":"Hello world","modifiedIndex":INDEX,"createdIndex":INDEX}}', {"NEXT": r"\d+", **index})
-    with row("001", 20):
+    with row(20):
         expect(master.sh("curl http://127.0.0.1:2379/v2/keys/message"),
                '{"errorCode":100,"message":"Key not found","cause":"/message","index":INDEX}', index)
-    with row("001", 21):
+    with row(21):
         # The response includes the old value only if there is one.
         expect(master.sh('curl http://127.0.0.1:2379/v2/keys/message -XPUT -d value="Hello etcd"'),
                '{"action":"set","node":{"key":"/message","value":"Hello etcd","modifiedIndex":INDEX,"createdIndex":INDEX}}', index)

@@ -1,9 +1,9 @@
-"""One member, then three (cluster_002.py), and nearly every command of the v3 client."""
+"""One member, then three (v3_commands_cluster.py), and nearly every command of the v3 client."""
 
 import re
 
 import internet
-from cluster_002 import AND, PROMPTS, USAGE, start, use
+from v3_commands_cluster import AND, PROMPTS, USAGE, start, use
 from lib import Failed, Machine, Result, contains, expect, retry, row
 
 V2_COMMANDS = """backup cluster-health mk mkdir rm rmdir get ls set setdir update updatedir watch exec-watch member user role auth help"""
@@ -76,7 +76,7 @@ def run():
     use(machines, servers)
     settings(one)
     maintenance(one)
-    with row("002", 73):
+    with row(73):
         contains(machines[0].sh("curl http://192.168.175.131:2379/metrics").stdout, "\netcd_server_has_leader 1\n")
 
 
@@ -99,20 +99,20 @@ def revisions(one):
     """Tests transactions and key versions. Creates the key at the revision that the tutorial uses."""
     server = served(one, "etcd")
     one.check("for i in $(seq 2 46); do etcdctl put filler $i; done; etcdctl put key 47")
-    with row("002", 9):
+    with row(9):
         for compare, outcome in (('create("key") = "47"', "SUCCESS\n\nkey\n47"), ('mod("key") < "47"', "FAILURE\n\nfiller\n46")):
             expect(one.sh("etcdctl txn -i", stdin=f"{compare}\n\nget key\n\nget filler\n\n"), PROMPTS + outcome)
-    with row("002", 10):
+    with row(10):
         expect(one.sh("etcdctl get key -w josn"), "Error: unsupported output format", status=4)
         expect(one.sh("etcdctl get key -w json"), '{"header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437,'
                '"revision":47,"raft_term":2},"kvs":[{"key":"a2V5","create_revision":47,"mod_revision":47,"version":1,"value":"NDc="}],"count":1}')
         expect(one.sh("etcdctl get key --rev=47"), "key\n47")
     server.stop()
-    with row("002", 11):
+    with row(11):
         contains(server.text, '"heartbeat-interval":"100ms","election-timeout":"1s"')
         # A single member holds an election at each start.
         contains(served(one, "etcd").stop().stdout, "8e9e05c52164694d became leader at term 3")
-    with row("002", 20):
+    with row(20):
         for command in ("etcd --snapshot-count=5000", "ETCD_SNAPSHOT_COUNT=5000 etcd"):
             logged(one, command, '"snapshot-count":5000')
 
@@ -125,7 +125,7 @@ def download(one):
     world.check(f"mkdir -p {releases} && mv etcd-v3.5.1-linux-amd64.tar.gz {releases}")
     internet.run(world, "site", "/srv").wait_for("serving")
     one.check("echo 192.0.2.1 github.com >>/etc/hosts; rm /usr/bin/etcd*")
-    with row("002", 21):
+    with row(21):
         for command in ("mkdir /soft", "cd /soft"):
             expect(one.sh(command), "")
         contains(one.sh("wget https://github.com/etcd-io/etcd/releases/download/v3.5.1/etcd-v3.5.1-linux-amd64.tar.gz").stderr,
@@ -137,51 +137,51 @@ def download(one):
 
 
 def first_start(one):
-    with row("002", 22):
+    with row(22):
         server = one.start("nohup ./etcd &", AND)
         text = server.wait_for("successfully notified init daemon")
         server.wait_for("cluster version is updated")
         for piece in LOG.strip().splitlines():
             contains(server.text, piece)
-    with row("002", 23):
+    with row(23):
         for piece in ('"name":"default","data-dir":"default.etcd"', '"listen-peer-urls":["http://localhost:2380"]',
                       '"listen-client-urls":["http://localhost:2379"]', '"heartbeat-interval":"100ms","election-timeout":"1s"',
                       '"snapshot-count":10000'):
             contains(text, piece)
     server.stop()
-    with row("002", 24):
+    with row(24):
         expect(one.sh("etcd --endpoint http://10.199.205.229:2379"), "flag provided but not defined: -endpoint\n...", USAGE, status=2)
 
 
 def by_http(one):
     """The v2 API at the document's address."""
-    with row("002", 25):
+    with row(25):
         contains(one.sh("etcd --listen-client-urls http://0.0.0.0:2379").stderr,
                  "--advertise-client-urls is required when --listen-client-urls is set explicitly")
         server = served(one, "etcd --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://10.1.2.61:2379 --enable-v2")
-    with row("002", 26):
+    with row(26):
         expect(one.sh("ETCDCTL_API=2 etcdctl --version"), "etcdctl version: N\nAPI version: 2", VERSION)
         expect(one.sh("ETCDCTL_API=3 etcdctl version"), "etcdctl version: N\nAPI version: 3.5", VERSION)
-    with row("002", 27):
+    with row(27):
         text = one.sh("ETCDCTL_API=2 etcdctl --help").stdout
         found = re.findall("(?m)^   ([a-z-]+)", text.partition("\nCOMMANDS:\n")[2].partition("\nGLOBAL OPTIONS:\n")[0])
         expect(Result("commands of v2", " ".join(found), "", 0), V2_COMMANDS)
-    with row("002", 28):
+    with row(28):
         retry(lambda: expect(one.sh("curl  http://10.1.2.61:2379/v2/members"), '{"members":[{"id":"8e9e05c52164694d","name":"default",'
                                   '"peerURLs":["http://localhost:2380"],"clientURLs":["http://10.1.2.61:2379"]}]}'))
-    with row("002", 29):
+    with row(29):
         expect(one.sh("curl http://10.1.2.61:2379/v2/keys"), '{"action":"get","node":{"dir":true}}')
     node = '"node":{"key":"/_test","value":"","modifiedIndex":INDEX,"createdIndex":INDEX}}'
-    with row("002", 30):
+    with row(30):
         expect(one.sh("curl -fs -X PUT http://10.1.2.61:2379/v2/keys/_test"), '{"action":"set",' + node, {"INDEX": r"\d+"})
-    with row("002", 31):
+    with row(31):
         expect(one.sh("curl -X GET http://10.1.2.61:2379/v2/keys/_test"), '{"action":"get",' + node, {"INDEX": r"\d+"})
     server.stop()
 
 
 def usage_errors(one):
     """Help texts, and a client's command for the server."""
-    with row("002", 32):
+    with row(32):
         text = one.sh("./etcdctl --help").stdout
         for piece in ("COMMANDS:", "\n  help "):
             contains(text, piece)
@@ -190,9 +190,9 @@ def usage_errors(one):
         for command in commands:
             contains(usage, f"\n  etcdctl {command}")
         expect_options(OPTIONS, text + one.sh("./etcdctl options").stdout)
-    with row("002", 33):
+    with row(33):
         expect_options(GET_OPTIONS, one.sh("etcdctl get --help").stdout)
-    with row("002", 34):
+    with row(34):
         contains(one.sh('etcd get --from-key ""').stderr, '\\"get\\" is not a valid flag')
 
 
@@ -206,7 +206,7 @@ def expect_options(shown, text):
 
 
 def parameters(one):
-    with row("002", 37):
+    with row(37):
         logged(one, "etcd --name one --heartbeat-interval=200 --election-timeout=2000",
                '"data-dir":"one.etcd"', '"heartbeat-interval":"200ms","election-timeout":"2s"')
         expect(one.sh("etcd --eletion-timeout=2000"), "flag provided but not defined: -eletion-timeout\n...", USAGE, status=2)
@@ -214,14 +214,14 @@ def parameters(one):
 
 def settings(one):
     """Passes each flag that the tutorial describes to a server, and finds the setting in its log."""
-    with row("002", 66):
+    with row(66):
         expect(one.sh("etcd --snapshot-count"), "flag needs an argument: -snapshot-count\n...", USAGE, status=2)
-    with row("002", 67):
+    with row(67):
         logged(one, "etcd --auto-compaction-retention=1", '"auto-compaction-mode":"periodic","auto-compaction-retention":"1h0m0s"')
-    with row("002", 68):
+    with row(68):
         logged(one, "etcd --auto-compaction-mode=revision --auto-compaction-retention=1000",
                '"auto-compaction-mode":"revision","auto-compaction-retention":"1µs"')
-    with row("002", 69):
+    with row(69):
         for given, meant in (("72h", "72h0m0s"), ("30m", "30m0s"), ("10h", "10h0m0s")):
             logged(one, f"etcd --auto-compaction-mode=periodic --auto-compaction-retention={given}",
                    f'"auto-compaction-mode":"periodic","auto-compaction-retention":"{meant}"')
@@ -229,16 +229,16 @@ def settings(one):
 
 def maintenance(one):
     """A full database, and how to free space."""
-    with row("002", 70):
+    with row(70):
         server = served(one, "etcd --quota-backend-bytes=$((16*1024*1024))")
         full = one.run("for i in $(seq 20); do head -c 1000000 /dev/zero | tr '\\0' x | /soft/etcd/etcdctl put big$i || break; done")
         contains(full.stderr, "Error: etcdserver: mvcc: database space exceeded")
         contains(one.sh("etcdctl alarm list").stdout, "alarm:NOSPACE")
         expect(one.sh("etcdctl get big1 --keys-only"), "big1")
         expect(one.sh("etcdctl del big1"), "1")
-    with row("002", 71):
+    with row(71):
         expect(one.sh("etcdctl defrag"), "Finished defragmenting etcd member[127.0.0.1:2379]", {"TIME": r"[\d.]+\w+"})
     server.stop()
-    with row("002", 72):
+    with row(72):
         contains(one.sh("etcdctl defrag --data-dir <path-to-etcd-data-dir>", {"<path-to-etcd-data-dir>": "default.etcd"}).stderr,
                  "finished defragmenting directory")
