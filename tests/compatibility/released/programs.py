@@ -7,7 +7,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import TIMEOUT_SECS, Server, Word, attempt, eventually, fetch, output
+from cluster import Server
+from harness import TIMEOUT_SECS, Word, attempt, eventually, fetch, output
 
 CLIENT_PORT = 27_800
 

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import cluster_directory
-from harness import Failed, Server, Word, eventually
+from cluster import Server
+from harness import Failed, Word, eventually
 from programs import Programs, metrics
 
 ROOT = "--user=root:secret"

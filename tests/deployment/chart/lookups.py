@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from cluster import Server
 from commands import CHART, HELM, IMAGE_FLAG, KUBERNETES, ROOT, TLS_FLAG, Object, expect, parent_chart, refused, run, start
-from harness import Failed, Server, Word, eventually
+from harness import Failed, Word, eventually
 
 
 @contextmanager

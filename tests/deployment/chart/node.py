@@ -12,8 +12,9 @@ import threading
 from pathlib import Path
 
 from api import Api
+from cluster import Server
 from commands import Object, run, start
-from harness import CACHE, Failed, Server, Word, eventually
+from harness import CACHE, Failed, Word, eventually
 from isolation import replace_file
 
 ADDRESS = "10.1.0.1"

@@ -2,7 +2,6 @@
 
 import json
 import socket
-import subprocess
 from functools import partial
 
 from harness import Failed, eventually
@@ -19,8 +18,7 @@ def await_calls(mock: Mock, count: int) -> None:
 
 @scenario
 def each_kind_of_check_passes_and_fails(w: World) -> None:
-    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=mock", "-addext", "subjectAltName=IP:127.0.0.1"]
-    subprocess.run(["openssl", "req", "-x509", *key, "-keyout", "mock.key", "-out", "mock.crt"], check=True, capture_output=True, cwd=w.folder)
+    w.certify("mock", address="127.0.0.1")
     w.start("--service-check-networks=127.0.0.0/8", f"--service-check-trusted-ca-file={w.folder}/mock.crt")
     plain, secured, misnamed = w.mock(), w.mock("127.0.0.1", w.folder / "mock.crt"), w.mock("127.0.0.2", w.folder / "mock.crt")
     silent, member = w.enter_context(socket.create_server(("127.0.0.1", 0))), f"127.0.0.1:{w.port(0)}"
@@ -174,10 +172,8 @@ def a_mass_failure_and_a_pause_remove_nothing(w: World) -> None:
 def checks_follow_the_hosts_file_and_pass_a_silent_address(w: World) -> None:
     hosts = w.folder / "hosts"
     hosts.write_text("127.0.0.1 localhost\n")
-    program = w.folder / "etcd"
-    program.write_text(f"""#!/bin/sh\nexec unshare -m sh -c 'mount --bind {hosts} /etc/hosts && exec {w.ours}/etcd "$@"' sh "$@"\n""")
-    program.chmod(0o755)
-    w.start("--service-check-networks=127.0.0.0/8", program=program)
+    with_hosts = ["unshare", "-m", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh"]
+    w.start("--service-check-networks=127.0.0.0/8", wrapper=with_hosts)
     mock = w.mock("127.0.0.3")
     # With a full backlog, it drops the packets of new connections.
     w.enter_context(socket.create_server(("127.0.0.2", mock.server_port), backlog=0))

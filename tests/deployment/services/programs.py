@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from subprocess import Popen, run
 
-from harness import CACHE, Failed, Server, eventually, fetch
+from cluster import Server
+from harness import CACHE, Failed, eventually, fetch
 from world import FAST, World, dig, put_all, scenario
 
 # The interval times the threshold of FAST, and a second.

@@ -4,13 +4,14 @@ import json
 import ssl
 import subprocess
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from harness import Cluster, Failed, Server, Word, encoded, eventually, fetch, output
+from cluster import Cluster, Server
+from harness import Failed, Word, encoded, eventually, fetch, output
 
 FAST = ["--check-interval=1s", "--check-failures=2"]
 TXN_OPS_MAX = 128
@@ -107,27 +108,17 @@ class World(Cluster):
         """For a program that is not a member."""
         return self.port(9, number)
 
-    def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None, program: Path | None = None) -> None:
+    def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None, wrapper: Sequence[Word] = ()) -> None:
         for member in range(size):
             words = [f"--listen-dns-urls=dns://127.0.0.1:{self.dns_port(member)}", "--dns-services=*", *flags]
             words += [own_flags[member]] if own_flags and member in own_flags else []
-            self.add(member, program or self.ours / "etcd", *words, among=range(size))
-        for server in self.servers.values():
-            server.ready()
+            self.add(member, self.ours / "etcd", *words, among=range(size), wrapper=wrapper)
+        self.await_ready()
 
     def mock(self, host: str = "127.0.0.1", certificate: Path | None = None) -> Mock:
         mock = Mock(host, certificate)
         self.callback(mock.close)
         return mock
-
-    def spawn(self, *words: Word, is_piped: bool = False) -> subprocess.Popen[str]:
-        """Unless it is piped, its output goes to PROGRAM.log."""
-        log = self.enter_context((self.folder / f"{Path(str(words[0])).name}.log").open("a"))
-        stdin, stdout = (subprocess.PIPE, subprocess.PIPE) if is_piped else (subprocess.DEVNULL, log.fileno())
-        process = subprocess.Popen(list(map(str, words)), stdin=stdin, stdout=stdout, stderr=log, text=True, cwd=self.folder)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
 
     def ctl(self, *words: str, at: Iterable[int] = (), status: int = 0, text: str = "") -> str:
         """Returns the standard output, followed by the warnings."""

@@ -50,7 +50,7 @@ def change_leader(sandbox: Sandbox, times: int, choose: random.Random) -> None:
     for turn in range(times):
         if turn % 2:
             leader = sandbox.leader()
-            sandbox.move_leader(choose.choice([member for member in sandbox.members if member is not leader]))
+            sandbox.move_leader(choose.choice([number for number, member in enumerate(sandbox.members) if member is not leader]))
         else:
             sandbox.kill_leader()
         # Some leaders get the time to write, others are replaced while they take over.
@@ -173,7 +173,7 @@ def etcd_leads(context: Context) -> str:
     sandbox.found([(context.reference / "etcd", []), ours, ours])
     history = History(sandbox, context.options.seed)
     for away in sandbox.members[1:]:
-        sandbox.move_leader(sandbox.members[0])
+        sandbox.move_leader(0)
         away.kill()
         archive.wait_for(history.settle() + 20)
         away.start()

@@ -4,7 +4,7 @@ import argparse
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import Word, reference
+from harness import reference
 from history import Keys, keys_of
 from processes import Sandbox, ask
 
@@ -23,12 +23,12 @@ class Context:
         self.reference = reference(self.options, "3.7")
         self.restored_dir = self.sandbox.folder / f"m{RESTORED}"
 
-    def new_cluster_flags(self) -> list[Word]:
-        return self.sandbox.identity(RESTORED)
+    def new_cluster_flags(self) -> list[str]:
+        return self.sandbox.identity(RESTORED, [RESTORED])
 
     def read_restored(self, program: Path | None = None) -> tuple[Keys, int]:
         """Starts a member on the restored directory, returns its keys and its revision, and removes it."""
-        member = self.sandbox.serve(RESTORED, program or self.etcd)
+        member = self.sandbox.add(RESTORED, program or self.etcd, among=[RESTORED])
         response = ask(member, "kv/range", {"key": "AA==", "range_end": "AA=="})
         member.wipe()
         return keys_of(response), int(response["header"]["revision"])

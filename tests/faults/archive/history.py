@@ -73,12 +73,13 @@ class History:
         self.lock = threading.Lock()
         self.stopped = threading.Event()
         sandbox.leader().call("lease/grant", {"ID": LEASE, "TTL": 36000}, 60)
+        sandbox.callback(self.stopped.set)
         self.writers = [threading.Thread(target=self.write, daemon=True) for _ in range(WRITERS)]
         for writer in self.writers:
             writer.start()
 
     def write(self) -> None:
-        while not self.stopped.wait(PAUSE_SECS) and not self.sandbox.is_closed:
+        while not self.stopped.wait(PAUSE_SECS):
             with self.lock:
                 choose = self.random
                 key, value = f"k/{choose.randrange(300)}", choose.randbytes(choose.choice([4, 40, 2000])).hex()

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 FAULTS = ("error", "throttled", "conflict", "slow", "cut before", "cut after", "cut within")
 PAGE_OBJECTS = 7
-OBJECT = re.compile(rb"<Contents>.*?</Contents>|<Blob>.*?</Blob>", re.S)
+OBJECT = re.compile(rb"<Contents>.*?</Contents>|<Blob>.*?</Blob>", re.DOTALL)
 TOKEN = re.compile(rb"<NextContinuationToken>.*?</NextContinuationToken>|<NextMarker>.*?</NextMarker>|<NextMarker ?/>")
 
 

@@ -12,8 +12,9 @@ import subprocess
 from pathlib import Path
 
 from archiving import Archive
+from cluster import Server
 from context import BUMP, Context
-from harness import NETWORK_ERRORS, TIMEOUT_SECS, Server, Word, check, encoded, retry
+from harness import NETWORK_ERRORS, TIMEOUT_SECS, Word, check, encoded, retry
 from history import History
 from processes import Json, ask
 
@@ -37,10 +38,10 @@ def answer_prompt(context: Context, answer: str, *words: Word) -> int:
     ours, theirs = pty.openpty()
     os.write(ours, answer.encode())
     command = [str(word) for word in (context.etcdutl, "recover", *words, *context.new_cluster_flags())]
-    code = subprocess.run(command, stdin=theirs, capture_output=True, env=context.sandbox.variables, timeout=TIMEOUT_SECS).returncode
+    done = subprocess.run(command, stdin=theirs, capture_output=True, env=context.sandbox.variables, timeout=TIMEOUT_SECS, check=False)
     os.close(ours)
     os.close(theirs)
-    return code
+    return done.returncode
 
 
 def directories(context: Context, program: Path) -> str:

@@ -27,7 +27,7 @@ class Store:
 
 def start_minio(sandbox: Sandbox, tools: Path, port: int, scheme: str) -> None:
     words: list[Word] = [tools / "minio/bin/minio", "server", "--quiet", "--certs-dir", "certs", "--address", f"127.0.0.1:{port}", "minio"]
-    sandbox.start("minio", words, MINIO_ROOT_USER=ACCOUNT, MINIO_ROOT_PASSWORD=SECRET, MINIO_BROWSER="off", MINIO_UPDATE="off")
+    sandbox.spawn(*words, MINIO_ROOT_USER=ACCOUNT, MINIO_ROOT_PASSWORD=SECRET, MINIO_BROWSER="off", MINIO_UPDATE="off")
     create = ["curl", "-sSf", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCOUNT}:{SECRET}"]
     create += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--cacert", "ca.pem", f"{scheme}://127.0.0.1:{port}/{BUCKET}"]
     retry("MinIO", lambda: sandbox.run(*create) == "")
@@ -38,9 +38,9 @@ def minio_with_tls(sandbox: Sandbox, tools: Path) -> str:
     """Returns the archive's URL. The server's certificate is signed by `ca.pem`."""
     port = sandbox.new_port()
     (sandbox.folder / "certs").mkdir()
-    new = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256".split()
+    new = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
     sandbox.run(*new, "-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem")
-    leaf = "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1".split()
+    leaf = ["-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1"]
     sandbox.run(*new, *leaf, "-subj", "/CN=minio", "-keyout", "certs/private.key", "-out", "certs/public.crt")
     start_minio(sandbox, tools, port, "https")
     return f"s3://{BUCKET}/etcd/main?endpoint=https://127.0.0.1:{port}"
@@ -57,7 +57,7 @@ def azurite(sandbox: Sandbox, tools: Path, seed: int) -> Store:
     port, proxy_port = sandbox.new_port(), sandbox.new_port()
     words: list[Word] = [tools / "azurite/node_modules/.bin/azurite-blob", "--blobHost", "127.0.0.1", "--blobPort", str(port), "--silent"]
     words += ["--inMemoryPersistence", "--disableTelemetry", "--skipApiVersionCheck"]
-    sandbox.start("azurite", words, AZURITE_ACCOUNTS=f"{ACCOUNT}:{SECRET}")
+    sandbox.spawn(*words, AZURITE_ACCOUNTS=f"{ACCOUNT}:{SECRET}")
     retry("Azurite", lambda: create_container(port))
     endpoint = f"http://127.0.0.1:{proxy_port}/{ACCOUNT}"
     sandbox.variables |= {"AZURE_STORAGE_ACCOUNT_NAME": ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": SECRET, "AZURE_STORAGE_ENDPOINT": endpoint}

@@ -4,45 +4,39 @@ import json
 import shutil
 import socket
 import subprocess
-from functools import partial
 
-from cluster import Cluster, expect, fetch
-from harness import Failed, eventually, output
+from harness import Failed, eventually
+from joining import JoiningCluster, expect
 from scenarios import AUTOPILOT, scenario
 
 
-def listed(c: Cluster, member: int) -> list[str]:
+def listed(c: JoiningCluster, member: int) -> list[str]:
     """The peer URLs in the list of one member."""
     members = json.loads(c.ctl("member", "list", "-w", "json", at=[member]))["members"]
     return sorted(each["peerURLs"][0] for each in members)
 
 
-def add_learner(c: Cluster, learner: int, through: int) -> bool:
+def add_learner(c: JoiningCluster, learner: int, through: int) -> bool:
     """Whether the limit of learners has admitted it. Other refusals pass."""
 
     def attempt() -> str:
-        words = c.command("member", "add", f"m{learner}", "--learner", f"--peer-urls={c.peer_url(learner)}", at=[through])
-        done = subprocess.run(words, capture_output=True, text=True, env={}, check=False)
+        words = ["member", "add", f"m{learner}", "--learner", f"--peer-urls={c.peer_url(learner)}"]
+        done = c.attempt(*c.command(*words, at=[through]))
         return "added" if done.returncode == 0 else "refused" if "too many learner" in done.stderr else ""
 
     return eventually("an answer", attempt) == "added"
 
 
-def page(c: Cluster, member: int, path: str) -> str:
-    return fetch(f"{c.urls(member)}/{path}")[1]
+def await_page(c: JoiningCluster, member: int, path: str, words: str) -> None:
+    eventually(f"/{path} of m{member} has {words!r}", lambda: words in c.page(member, path)[1], tolerated=(OSError,))
 
 
-def await_page(c: Cluster, member: int, path: str, words: str) -> None:
-    eventually(f"/{path} of m{member} has {words!r}", lambda: words in page(c, member, path), tolerated=(OSError,))
-
-
-def findings(c: Cluster, member: int) -> list[str]:
-    done = subprocess.run(c.command("doctor", "-w", "json", at=[member]), capture_output=True, text=True, env={}, check=False)
-    return [finding["kind"] for finding in json.loads(done.stdout)["findings"]]
+def kinds_of_findings(c: JoiningCluster, member: int) -> list[str]:
+    return [finding["kind"] for finding in c.findings(at=[member])]
 
 
 @scenario
-def a_wrong_list_of_members_does_not_lead(c: Cluster) -> None:
+def a_wrong_list_of_members_does_not_lead(c: JoiningCluster) -> None:
     """Members of etcd with different limits make the lists differ. Then Quorate takes over their directories."""
     everybody = [1, 2, 3]
     for member in everybody:
@@ -54,24 +48,24 @@ def a_wrong_list_of_members_does_not_lead(c: Cluster) -> None:
         c.servers[member].stop()
         c.launch(member, "--leader-priority=9" if member == 1 else "--leader-priority=1", among=everybody).ready()
     await_page(c, 1, "readyz", "[-]membership failed")
-    await_page(c, 2, "metrics", "quorate_membership_differs 1")
-    expect([fetch(f"{c.urls(member)}/health")[0] for member in everybody], [503, 200, 200])
-    eventually("doctor names it", lambda: "members-differ" in findings(c, 2))
-    expect([fetch(f"{c.urls(member)}/can-stop")[0] for member in everybody], [200, 503, 503])
+    c.await_metric(2, "quorate_membership_differs", 1)
+    expect([c.page(member, "health")[0] for member in everybody], [503, 200, 200])
+    eventually("doctor names it", lambda: "members-differ" in kinds_of_findings(c, 2))
+    expect([c.page(member, "can-stop")[0] for member in everybody], [200, 503, 503])
     # m1 now has the newest log of a majority, and the only one that could be elected without it is m2.
     c.kill(3)
     eventually("a put", lambda: c.ctl("put", "k", "v", at=[2]), tolerated=(Failed,))
-    expect(c.leader(), "m2")
+    expect(c.reported_leader(), "m2")
     c.servers[3].start()
     c.wipe(1)
     c.ctl("member", "remove", f"{c.members()['()']:x}", at=[2])
     c.join(1)
     c.await_members("m1 m2 m3")
     await_page(c, 1, "readyz", "ok")
-    await_page(c, 2, "metrics", "quorate_membership_differs 0")
+    c.await_metric(2, "quorate_membership_differs", 0)
 
 
-def follows_etcd(c: Cluster, etcd_max: int, own_max: int) -> None:
+def follows_etcd(c: JoiningCluster, etcd_max: int, own_max: int) -> None:
     """The log has a second learner that is gone again, and one that stays, or that was refused twice."""
     c.launch(1, f"--max-learners={etcd_max}", among=[1], release="3.7").ready()
     await_page(c, 1, "version", '"etcdcluster":"3.7.0"')
@@ -82,8 +76,8 @@ def follows_etcd(c: Cluster, etcd_max: int, own_max: int) -> None:
             c.ctl("member", "remove", f"{learner['ID']:x}")
     c.join(2, f"--max-learners={own_max}").await_line(f'decided whether a learner is admitted.*"admitted":{json.dumps(is_admitted)}')
     c.await_members("m1 m2")
-    for leader in ("m1", "m2"):
-        eventually(f"{leader} leads", partial(c.ctl, "move-leader", f"{c.members()[leader]:x}"), tolerated=(Failed,))
+    for leader in (1, 2):
+        c.move_leader(leader)
         expect([add_learner(c, learner, through=2) for learner in (6, 7)], [True, is_admitted])
         expect(listed(c, 2), listed(c, 1))
         for learner in json.loads(c.ctl("member", "list", "-w", "json", at=[2]))["members"]:
@@ -92,19 +86,19 @@ def follows_etcd(c: Cluster, etcd_max: int, own_max: int) -> None:
 
 
 @scenario
-def a_lower_limit_follows_etcd(c: Cluster) -> None:
+def a_lower_limit_follows_etcd(c: JoiningCluster) -> None:
     follows_etcd(c, etcd_max=2, own_max=1)
 
 
 @scenario
-def a_higher_limit_follows_etcd(c: Cluster) -> None:
+def a_higher_limit_follows_etcd(c: JoiningCluster) -> None:
     follows_etcd(c, etcd_max=1, own_max=2)
     expect(add_learner(c, 8, through=2), True)
     c.join(3, "--max-learners=2").await_line("the --max-learners of a member is unknown")
 
 
 @scenario
-def settings_outlast_copies_and_deletions(c: Cluster) -> None:
+def settings_outlast_copies_and_deletions(c: JoiningCluster) -> None:
     def settings() -> dict[str, str]:
         lines = c.ctl("get", "--prefix", "/quorate/cluster/", at=[1]).splitlines()
         return {key: value for key, value in zip(lines[::2], lines[1::2]) if "/confirmed/" not in key}
@@ -138,22 +132,21 @@ def settings_outlast_copies_and_deletions(c: Cluster) -> None:
     expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)
     eventually("the keys are back", lambda: settings() == before)
     c.ctl("autopilot", "resume", at=[1])
-    for series in ("enabled 1", "paused 0", "size 5", "voters 3"):
-        await_page(c, 2, "metrics", f"quorate_autopilot_{series}")
+    for name, value in ("enabled", 1), ("paused", 0), ("size", 5), ("voters", 3):
+        c.await_metric(2, f"quorate_autopilot_{name}", value)
 
 
 @scenario
-def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -> None:
+def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: JoiningCluster) -> None:
     c.launch(1, *AUTOPILOT, among=[1]).ready()
     c.ctl("autopilot", "set-size", "5")
     c.ctl("autopilot", "pause")
     copy = c.servers[1].dir / "member/settings.json"
     eventually("the member has a copy", lambda: '"is_paused":true' in copy.read_text(), tolerated=(OSError,))
     alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": c.members()["m1"]}
-    expect(fetch(f"{c.urls(1)}/v3/maintenance/alarm", alarm)[0], 200)
+    expect(c.page(1, "v3/maintenance/alarm", alarm)[0], 200)
     c.ctl("compaction", "--physical", str(c.read("del", "--prefix", "/")["header"]["revision"]))
-    c.servers[1].stop()
-    c.servers[1].start()
+    c.servers[1].restart()
     c.await_note("is paused. The size is 5")
     expect("the size is 5, but the voters are only 1" in c.ctl("member", "ready", status=1), True)
     c.ctl("autopilot", "resume")
@@ -166,20 +159,20 @@ def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -
 
 
 @scenario
-def settings_are_restored_under_a_leader_that_runs_etcd(c: Cluster) -> None:
+def settings_are_restored_under_a_leader_that_runs_etcd(c: JoiningCluster) -> None:
     c.launch(1, among=[1], release="3.7").ready()
     c.join(2)
     c.await_members("m1 m2")
     c.ctl("autopilot", "pause", at=[1])
-    await_page(c, 2, "metrics", "quorate_autopilot_paused 1")
+    c.await_metric(2, "quorate_autopilot_paused", 1)
     c.ctl("del", "--prefix", "/", at=[1])
     eventually("the keys are back", lambda: c.ctl("get", "/quorate/cluster/paused", at=[1]))
     c.ctl("autopilot", "resume", at=[1])
-    await_page(c, 2, "metrics", "quorate_autopilot_paused 0")
+    c.await_metric(2, "quorate_autopilot_paused", 0)
 
 
 @scenario
-def a_majority_does_not_follow_a_forced_member(c: Cluster) -> None:
+def a_majority_does_not_follow_a_forced_member(c: JoiningCluster) -> None:
     c.found()
     eventually("m3 knows the settings", (c.folder / "m3/member/settings.json").exists)
     c.servers[3].ready().stop()
@@ -201,7 +194,7 @@ def a_majority_does_not_follow_a_forced_member(c: Cluster) -> None:
 
 
 @scenario
-def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None:
+def a_member_that_is_called_founds_nothing_and_tells_systemd(c: JoiningCluster) -> None:
     c.found()
     c.wipe(3)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
@@ -214,20 +207,20 @@ def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None
 
 
 @scenario
-def a_second_cluster_that_the_first_one_calls_is_reported(c: Cluster) -> None:
+def a_second_cluster_that_the_first_one_calls_is_reported(c: JoiningCluster) -> None:
     c.found()
     old_id = c.members()["m3"]
     c.wipe(3)
     c.launch(3, among=[3]).ready()
-    await_page(c, 3, "metrics", "quorate_join_other_cluster 1")
-    expect("two-clusters" in findings(c, 3), True)
-    expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 200])
+    c.await_metric(3, "quorate_join_other_cluster", 1)
+    expect("two-clusters" in kinds_of_findings(c, 3), True)
+    expect([c.page(member, "readyz")[0] for member in (1, 2, 3)], [200, 200, 200])
     eventually("the removal", lambda: c.ctl("member", "remove", f"{old_id:x}", at=[1]), tolerated=(Failed,))
-    await_page(c, 3, "metrics", "quorate_join_other_cluster 0")
+    c.await_metric(3, "quorate_join_other_cluster", 0)
 
 
 @scenario
-def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: Cluster) -> None:
+def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: JoiningCluster) -> None:
     c.found()
     c.ctl("snapshot", "save", str(c.folder / "backup.db"), at=[1])
     for member in (1, 2, 3):
@@ -235,9 +228,7 @@ def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: Cluster) ->
     token = "--initial-cluster-token=restored"
     for member in (1, 2):
         shutil.rmtree(c.servers[member].dir)
-        place = [f"--name=m{member}", f"--data-dir={c.servers[member].dir}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-        whole = f"--initial-cluster={c.initial_cluster([1, 2, 3])}"
-        output(c.attempt("etcdutl", "snapshot", "restore", c.folder / "backup.db", *place, whole, token))
+        c.etcdutl("snapshot", "restore", "backup.db", *c.identity(member, [1, 2, 3]), token)
         c.join(member, token)
     eventually("a write", lambda: c.ctl("put", "k", "restored", at=[1]), tolerated=(Failed,))
     c.servers[3].start()
@@ -251,7 +242,7 @@ def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: Cluster) ->
 
 
 @scenario
-def can_stop_does_not_vouch_for_members_of_etcd(c: Cluster) -> None:
+def can_stop_does_not_vouch_for_members_of_etcd(c: JoiningCluster) -> None:
     everybody = [1, 2, 3]
     for member in everybody:
         c.launch(member, among=everybody, release="" if member == 1 else "3.7")
@@ -260,25 +251,25 @@ def can_stop_does_not_vouch_for_members_of_etcd(c: Cluster) -> None:
     verdict = "m1 can stop: 2 other voters are ready, and a majority is 2"
     expect(c.ctl("member", "can-stop", "m1", "--wait=1m", "--allow-unchecked", at=[1]), f"{verdict}; not checked: {unchecked}\n")
     expect(f"Not checked: {unchecked}." in c.ctl("member", "can-stop", "m1", at=[1], status=1), True)
-    status, page = fetch(f"{c.urls(1)}/can-stop")
+    status, page = c.page(1, "can-stop")
     expect((status, "--allow-unchecked" in page), (503, True))
 
 
 @scenario
-def readiness_shows_a_link_that_has_just_gone_silent(c: Cluster) -> None:
+def readiness_shows_a_link_that_has_just_gone_silent(c: JoiningCluster) -> None:
     """Streams would notice that only after seconds. A frozen process keeps its connections open, as a firewall does."""
     c.found()
     ids = c.members()
-    frozen = next(member for member in (1, 2, 3) if f"m{member}" != c.leader())
+    frozen = next(member for member in (1, 2, 3) if f"m{member}" != c.reported_leader())
     eventually("all are ready", lambda: c.ctl("member", "ready"), tolerated=(Failed,))
     c.servers[frozen].freeze()
-    rows = json.loads(fetch(f"{c.urls(frozen % 3 + 1)}/v3/quorate/readiness", {})[1])["members"]
+    rows = json.loads(c.page(frozen % 3 + 1, "v3/quorate/readiness", {})[1])["members"]
     seeing = [row["member"]["name"] for row in rows if str(ids[f"m{frozen}"]) in row.get("disconnected", [])]
     expect(sorted(seeing), [f"m{member}" for member in (1, 2, 3) if member != frozen])
 
 
 @scenario
-def doctor_finds_two_clusters_with_one_id(c: Cluster) -> None:
+def doctor_finds_two_clusters_with_one_id(c: JoiningCluster) -> None:
     for member in (1, 2):
         c.launch(member, among=[1, 2])
     c.await_members("m1 m2")
@@ -293,29 +284,29 @@ def doctor_finds_two_clusters_with_one_id(c: Cluster) -> None:
 
 
 @scenario
-def the_smaller_of_two_clusters_is_not_ready(c: Cluster) -> None:
+def the_smaller_of_two_clusters_is_not_ready(c: JoiningCluster) -> None:
     c.found()
     c.wipe(3)
     c.ctl("member", "remove", f"{c.members()['m3']:x}")
     c.launch(3, among=[3]).ready().stop()
     c.join(3).ready()
-    expect(fetch(f"{c.urls(3)}/readyz")[0], 503)
+    expect(c.page(3, "readyz")[0], 503)
     await_page(c, 3, "readyz", "[-]join failed: --join leads to another cluster")
-    await_page(c, 1, "metrics", "quorate_join_other_cluster 1")
-    expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 503])
-    expect(["two-clusters" in findings(c, member) for member in (1, 3)], [True, True])
+    c.await_metric(1, "quorate_join_other_cluster", 1)
+    expect([c.page(member, "readyz")[0] for member in (1, 2, 3)], [200, 200, 503])
+    expect(["two-clusters" in kinds_of_findings(c, member) for member in (1, 3)], [True, True])
     for words in (["put", "k", "v"], ["get", "k"]):
         refusal = c.ctl("--command-timeout=2s", *words, at=[3], status=1)
         expect("--join of this member leads to another cluster" in refusal, True)
     expect(c.ctl("get", "k", "--consistency=s", at=[3]), "")
     c.wipe(3)
     c.servers[3].start()
-    await_page(c, 1, "metrics", "quorate_join_other_cluster 0")
+    c.await_metric(1, "quorate_join_other_cluster", 0)
     c.await_members("m1 m2 m3")
 
 
 @scenario
-def a_copy_of_a_living_member_does_not_start(c: Cluster) -> None:
+def a_copy_of_a_living_member_does_not_start(c: JoiningCluster) -> None:
     c.found()
     c.servers[3].ready().stop()
     shutil.copytree(c.folder / "m3", c.folder / "m4")
@@ -325,7 +316,7 @@ def a_copy_of_a_living_member_does_not_start(c: Cluster) -> None:
 
 
 @scenario
-def a_copy_whose_database_has_no_member_yet_does_not_start(c: Cluster) -> None:
+def a_copy_whose_database_has_no_member_yet_does_not_start(c: JoiningCluster) -> None:
     c.found("--backend-batch-interval=1h")
     c.servers[3].kill()
     shutil.copytree(c.folder / "m3", c.folder / "m4")
@@ -333,32 +324,28 @@ def a_copy_whose_database_has_no_member_yet_does_not_start(c: Cluster) -> None:
 
 
 @scenario
-def copies_of_a_single_member_are_reported(c: Cluster) -> None:
+def copies_of_a_single_member_are_reported(c: JoiningCluster) -> None:
     join = [f"--join={c.urls(1, 2)}", "--name=m1"]
     c.launch(1, among=[1]).ready().stop()
     shutil.copytree(c.folder / "m1", c.folder / "m2")
     c.launch(2, *join).ready()
     c.launch(1, *join).ready()
     for member in (1, 2):
-        await_page(c, member, "metrics", "quorate_join_other_cluster 1")
+        c.await_metric(member, "quorate_join_other_cluster", 1)
         await_page(c, member, "readyz", "[-]join failed: --join leads to a copy of this member")
 
 
 @scenario
-def a_restore_with_the_old_ids_removes_no_living_voter(c: Cluster) -> None:
+def a_restore_with_the_old_ids_removes_no_living_voter(c: JoiningCluster) -> None:
     everybody = [1, 2, 3]
     for member in everybody:
         c.launch(member, among=everybody)
     c.await_members("m1 m2 m3")
     c.ctl("autopilot", "set-size", "1")
-    snapshot = c.folder / "snapshot.db"
-    c.ctl("snapshot", "save", str(snapshot), at=[1])
-    cluster = ",".join(f"m{member}={c.peer_url(member)}" for member in everybody)
+    c.ctl("snapshot", "save", "backup.db", at=[1])
     for member in everybody:
         c.wipe(member)
-        flags = [f"--name=m{member}", f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), f"--data-dir={c.folder}/m{member}", *flags]
-        subprocess.run([*restore, "--bump-revision=0"], check=True, capture_output=True)
+        c.etcdutl("snapshot", "restore", "backup.db", *c.identity(member, everybody), "--bump-revision=0")
     for member in everybody:
         c.join(member, "--autopilot")
     c.await_note("Removes no living voter")

@@ -5,12 +5,11 @@ import shutil
 import subprocess
 import time
 from collections.abc import Callable
-from functools import partial
 
-from cluster import Cluster, expect, fetch
 from harness import Failed, compile_fault_tool, eventually
+from joining import JoiningCluster, expect
 
-Scenario = Callable[[Cluster], None]
+Scenario = Callable[[JoiningCluster], None]
 SCENARIOS: list[Scenario] = []
 ONLY_IN_FULL: list[Scenario] = []
 AUTOPILOT = ["--autopilot", "--autopilot-dead-after=8s", "--autopilot-stable-after=1s"]
@@ -28,13 +27,13 @@ def measurement(function: Scenario) -> Scenario:
 
 
 @scenario
-def slow_disk_outranks_priority(c: Cluster) -> None:
+def slow_disk_outranks_priority(c: JoiningCluster) -> None:
     def delay(member: int, millis: int) -> None:
         (c.folder / f"sync{member}").write_text(str(millis))
 
     def await_leader(name: str, secs_max: float) -> None:
         began = time.monotonic()
-        eventually(f"{name} leads", lambda: c.leader() == name, 300)
+        eventually(f"{name} leads", lambda: c.reported_leader() == name, 300)
         c.measured(f"{name} leads after", time.monotonic() - began, secs_max)
 
     slow_disk = compile_fault_tool("slow-disk", c.folder)
@@ -46,7 +45,7 @@ def slow_disk_outranks_priority(c: Cluster) -> None:
             server.ready()
     with c.writing():
         eventually("all syncs are known", lambda: sum(bool(m["sync_us"]) for m in c.read("autopilot", "status")["members"]) == 3)
-        eventually("m1 leads", lambda: c.leader() == "m1")
+        eventually("m1 leads", lambda: c.reported_leader() == "m1")
         expect("bad leader transferee" in c.ctl("move-leader", f"{c.members()['m3']:x}", status=1), True)
         delay(1, 100)
         await_leader("m2", 30)
@@ -56,14 +55,14 @@ def slow_disk_outranks_priority(c: Cluster) -> None:
 
 
 @measurement
-def disks_are_wiped_in_turn(c: Cluster) -> None:
+def disks_are_wiped_in_turn(c: JoiningCluster) -> None:
     c.found()
     with c.writing(2):
         for turn in range(20):
             c.wipe_and_await(turn % 3 + 1)
 
 
-def beside_etcd(c: Cluster, release: str) -> None:
+def beside_etcd(c: JoiningCluster, release: str) -> None:
     """Two joiners come at once. The long form wipes their disks. Then the member of etcd leaves."""
     c.launch(1, among=[1], release=release).ready()
     for member in (2, 3):
@@ -73,7 +72,7 @@ def beside_etcd(c: Cluster, release: str) -> None:
         for turn in range(20 if c.is_full else 0):
             member = 2 + turn % 2
             if turn % 4 == 3:
-                eventually("the next to be wiped leads", partial(c.ctl, "move-leader", f"{c.members()[f'm{member}']:x}"), tolerated=(Failed,))
+                c.move_leader(member)
             c.wipe_and_await(member)
         for asked in (1, 2):
             expect("2 other voters are ready" in c.ctl("member", "can-stop", "m3", "--wait=1m", "--allow-unchecked", at=[asked]), True)
@@ -82,17 +81,17 @@ def beside_etcd(c: Cluster, release: str) -> None:
 
 
 @measurement
-def beside_etcd_3_5(c: Cluster) -> None:
+def beside_etcd_3_5(c: JoiningCluster) -> None:
     beside_etcd(c, "3.5")
 
 
 @scenario
-def beside_etcd_3_7(c: Cluster) -> None:
+def beside_etcd_3_7(c: JoiningCluster) -> None:
     beside_etcd(c, "3.7")
 
 
 @scenario
-def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
+def a_dead_voter_is_replaced_and_finds_a_place_later(c: JoiningCluster) -> None:
     c.found(*AUTOPILOT)
     with c.writing():
         c.servers[3].stop()
@@ -106,7 +105,7 @@ def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
         c.servers[3].start()
         c.servers[3].await_line("no place is free")
         [kept] = c.servers[3].dir.glob("removed-*")
-        expect(subprocess.run([c.ours / "etcdutl", "verify", "--data-dir", kept], capture_output=True, check=False).returncode, 0)
+        c.etcdutl("verify", "--data-dir", kept)
         expect(sum(512 * file.stat().st_blocks for file in kept.glob("member/wal/*")) < 1 << 20, True)
         c.ctl("autopilot", "set-size", "4")
         c.await_members("m1 m2 m3 m4")
@@ -115,13 +114,13 @@ def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
         c.servers[1].await_line("no place is free")
 
 
-def returns_before_the_spare(c: Cluster, *flags: str) -> None:
+def returns_before_the_spare(c: JoiningCluster, *flags: str) -> None:
     c.found(*flags)
     c.join(4, *flags).ready()
     c.await_members("m1 m2 m3 (m4)")
     if "--autopilot" in flags:
         # The cluster is so new that the member which leads afterwards might never have seen m2 as a voter.
-        eventually("m1 leads", lambda: c.ctl("move-leader", f"{c.members()['m1']:x}"), tolerated=(Failed,))
+        c.move_leader(1)
         c.await_note("Keeps m4 as a spare")
     c.wipe_and_await(2)
     eventually("a write at m2", lambda: c.ctl("put", "a", "b", at=[2]), tolerated=(Failed,))
@@ -131,17 +130,17 @@ def returns_before_the_spare(c: Cluster, *flags: str) -> None:
 
 
 @scenario
-def a_wiped_voter_returns_before_the_spare(c: Cluster) -> None:
+def a_wiped_voter_returns_before_the_spare(c: JoiningCluster) -> None:
     returns_before_the_spare(c, "--autopilot", "--autopilot-stable-after=1s")
 
 
 @scenario
-def a_wiped_voter_returns_before_a_spare_that_promotes_itself(c: Cluster) -> None:
+def a_wiped_voter_returns_before_a_spare_that_promotes_itself(c: JoiningCluster) -> None:
     returns_before_the_spare(c, "--max-learners=2")
 
 
 @scenario
-def a_replacement_is_not_ready_while_the_dead_voter_counts(c: Cluster) -> None:
+def a_replacement_is_not_ready_while_the_dead_voter_counts(c: JoiningCluster) -> None:
     """The long wait leaves the removal to the test."""
     flags = ["--autopilot", "--autopilot-dead-after=1h", "--autopilot-stable-after=1s"]
     c.found(*flags)
@@ -151,17 +150,17 @@ def a_replacement_is_not_ready_while_the_dead_voter_counts(c: Cluster) -> None:
     c.kill(3)
     c.await_note("m3 has been silent")
     eventually("a promotion", lambda: c.ctl("member", "promote", f"{ids['(m4)']:x}", at=[1, 2]), tolerated=(Failed,))
-    eventually("m4 waits", lambda: "a failed voter has not been removed" in fetch(f"{c.urls(4)}/readyz")[1])
-    expect([fetch(f"{c.urls(1)}/readyz")[0], fetch(f"{c.urls(4)}/health")[0]], [200, 200])
+    eventually("m4 waits", lambda: "a failed voter has not been removed" in c.page(4, "readyz")[1])
+    expect([c.page(1, "readyz")[0], c.page(4, "health")[0]], [200, 200])
     eventually("a removal", lambda: c.ctl("member", "remove", f"{ids['m3']:x}", at=[1, 2]), tolerated=(Failed,))
-    eventually("m4 is ready", lambda: fetch(f"{c.urls(4)}/readyz")[0] == 200)
+    eventually("m4 is ready", lambda: c.page(4, "readyz")[0] == 200)
 
 
 @scenario
-def the_autopilot_works_among_members_of_etcd(c: Cluster) -> None:
+def the_autopilot_works_among_members_of_etcd(c: JoiningCluster) -> None:
     c.launch(1, among=[1], release="3.7").ready()
     c.join(2, *AUTOPILOT)
-    eventually("m2 leads", lambda: c.leader() == "m2")
+    eventually("m2 leads", lambda: c.reported_leader() == "m2")
     c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}", at=[2])
     eventually("m1 knows it", lambda: c.peer_url(3) in c.ctl("member", "list", at=[1]))
     c.launch(3, "--initial-cluster-state=existing", among=[1, 2, 3], release="3.7")
@@ -169,7 +168,7 @@ def the_autopilot_works_among_members_of_etcd(c: Cluster) -> None:
 
 
 @scenario
-def a_rolling_restart_obeys_can_stop(c: Cluster) -> None:
+def a_rolling_restart_obeys_can_stop(c: JoiningCluster) -> None:
     everybody = range(1, 6)
     for member in everybody:
         c.launch(member, among=everybody)
@@ -181,13 +180,13 @@ def a_rolling_restart_obeys_can_stop(c: Cluster) -> None:
             c.servers[member].stop()
             other = member % 4 + 1
             expect("but a majority is 3" in c.ctl("member", "can-stop", f"m{other}", status=1), True)
-            expect(fetch(f"{c.urls(other)}/can-stop")[0], 503)
+            expect(c.page(other, "can-stop")[0], 503)
             c.servers[member].start()
-        eventually("m1 can stop", lambda: fetch(f"{c.urls(1)}/can-stop")[0] == 200)
+        eventually("m1 can stop", lambda: c.page(1, "can-stop")[0] == 200)
 
 
 @scenario
-def members_are_replaced_without_join(c: Cluster) -> None:
+def members_are_replaced_without_join(c: JoiningCluster) -> None:
     def replace(new: int, *words: str, is_interrupted: bool = False) -> None:
         with subprocess.Popen(c.command("member", "replace", "--wait=2m", *words), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as run:
             cluster = next(line for line in run.stdout or [] if line.startswith("ETCD_INITIAL_CLUSTER="))
@@ -204,13 +203,13 @@ def members_are_replaced_without_join(c: Cluster) -> None:
         replace(2, "m2", is_interrupted=True)
         replace(2, "m2", f"--peer-urls={c.peer_url(2)}")
         expect("m2 is healthy" in c.ctl("member", "replace", "m2", status=1), True)
-        eventually("m1 leads", lambda: c.ctl("move-leader", f"{c.members()['m1']:x}"), tolerated=(Failed,))
+        c.move_leader(1)
         replace(4, "m1", "--name=m4", f"--peer-urls={c.peer_url(4)}")
         expect(sorted(c.members()), ["m2", "m3", "m4"])
 
 
 @scenario
-def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
+def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: JoiningCluster) -> None:
     c.found(f"--archive-to={c.folder}/archive")
     c.ctl("archive", "status", "--wait=1m")
     for member in (2, 3):
@@ -219,7 +218,7 @@ def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
         c.servers[member].start()
     c.servers[2].await_line("no majority of the cluster answers.*etcdutl recover")
     c.servers[1].await_line("this member has no leader.*etcdutl recover")
-    expect([fetch(f"{c.urls(2)}/{path}")[0] for path in ("livez", "readyz")], [200, 503])
+    expect([c.page(2, path)[0] for path in ("livez", "readyz")], [200, 503])
     c.wipe(1)
     c.servers[1].start()
     ended = eventually("a refusal", lambda: [server for server in c.servers.values() if server.process.poll() is not None])
@@ -228,7 +227,7 @@ def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
 
 
 @scenario
-def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
+def wrong_addresses_and_copied_disks_are_named(c: JoiningCluster) -> None:
     c.found("--autopilot")
     before = c.members()
     # A member learns its own name from the log, perhaps after the others. Until then its disk belongs to no name.
@@ -250,7 +249,7 @@ def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
 
 
 @scenario
-def wrong_joins_change_nothing(c: Cluster) -> None:
+def wrong_joins_change_nothing(c: JoiningCluster) -> None:
     c.found("--initial-cluster-token=right")
     before = c.members()
     (c.folder / "file").touch()
@@ -270,19 +269,16 @@ def wrong_joins_change_nothing(c: Cluster) -> None:
 
 
 @scenario
-def with_tls_and_users(c: Cluster) -> None:
-    def certificate(name: str, *words: str) -> None:
-        new = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -keyout {name}.key -out {name}.pem"
-        subprocess.run([*new.split(), *words], cwd=c.folder, capture_output=True, check=True)
-
-    certificate("ca")
+def with_tls_and_users(c: JoiningCluster) -> None:
+    c.certify("ca")
     for name in ("member", "root"):
-        certificate(name, "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "subjectAltName=IP:127.0.0.1")
+        c.certify(name, issuer="ca", address="127.0.0.1")
     (c.folder / "password").write_bytes(b"\xef\xbb\xbfse cret\r\n")
     (c.folder / "wrong").write_text("other")
-    files = ["cert-file=member.pem", "key-file=member.key", "trusted-ca-file=ca.pem", "client-cert-auth"]
+    files = ["cert-file=member.crt", "key-file=member.key", "trusted-ca-file=ca.crt", "client-cert-auth"]
     tls = [f"--{side}{flag}" for side in ("", "peer-") for flag in files]
-    c.scheme, c.ctl_flags = "https", [f"--cacert={c.folder}/ca.pem", f"--cert={c.folder}/root.pem", f"--key={c.folder}/root.key"]
+    c.client_scheme = c.peer_scheme = "https"
+    c.ctl_flags = [f"--cacert={c.folder}/ca.crt", f"--cert={c.folder}/root.crt", f"--key={c.folder}/root.key"]
     c.found(*tls, "--root-password-file=password", "--enable-auth")
     eventually("authentication is on", lambda: c.read("auth", "status").get("enabled"))
     for words in ("user add ann:a", "role add all", "role grant-permission all readwrite / --prefix", "user grant-role ann all"):
@@ -292,17 +288,17 @@ def with_tls_and_users(c: Cluster) -> None:
     c.wipe_and_await(2)
     c.expect_refusal(c.join(4, *tls), "permission denied")
     c.expect_refusal(c.join(4, *tls, "--root-password-file=wrong"), "authentication failed")
-    c.join(4, *tls, "--join-cert-file=root.pem", "--join-key-file=root.key")
+    c.join(4, *tls, "--join-cert-file=root.crt", "--join-key-file=root.key")
     c.await_members("m1 m2 m3 (m4)")
     c.ctl("autopilot", "set-size", "4")
     c.await_members("m1 m2 m3 m4")
 
 
 @scenario
-def no_space_is_lifted(c: Cluster) -> None:
+def no_space_is_lifted(c: JoiningCluster) -> None:
     c.launch(1, *AUTOPILOT, "--autopilot-lift-nospace", "--quota-backend-bytes=8000000", among=[1]).ready()
     c.ctl("autopilot", "set-size", "1")
-    while fetch(f"{c.urls(1)}/v3/kv/put", {"key": "aw==", "value": os.urandom(100_000).hex()})[0] == 200:
+    while c.page(1, "v3/kv/put", {"key": "aw==", "value": os.urandom(100_000).hex()})[0] == 200:
         pass
     c.await_note("Keeps the alarm NOSPACE")
     c.ctl("autopilot", "set-size", "1", "--keep=m1")
@@ -312,14 +308,13 @@ def no_space_is_lifted(c: Cluster) -> None:
 
 
 @scenario
-def a_restored_cluster_has_its_own_token(c: Cluster) -> None:
+def a_restored_cluster_has_its_own_token(c: JoiningCluster) -> None:
     c.found()
     c.ctl("snapshot", "save", f"{c.folder}/backup.db", at=[1])
     for member in (1, 2, 3):
         c.wipe(member)
-    token, urls = "--initial-cluster-token=new", [f"--initial-cluster=m1={c.peer_url(1)}", f"--initial-advertise-peer-urls={c.peer_url(1)}"]
-    restore = [str(c.ours / "etcdutl"), "snapshot", "restore", "backup.db", "--name=m1", "--data-dir=m1", token, *urls]
-    subprocess.run(restore, cwd=c.folder, capture_output=True, check=True)
+    token = "--initial-cluster-token=new"
+    c.etcdutl("snapshot", "restore", "backup.db", *c.identity(1, [1]), token)
     c.join(1, "--cluster-size=3", token).await_line("a setting that the cluster lacked")
     c.expect_refusal(c.join(3), "has the token")
     c.join(2, token, "--wal-dir=log/")

@@ -6,22 +6,23 @@ import shlex
 import signal
 from typing import Any
 
-from cluster import Cluster, expect, fetch
-from conflicts import await_page, findings
-from harness import Failed, Server, eventually
+from cluster import Server
+from conflicts import await_page, kinds_of_findings
+from harness import retry
+from joining import JoiningCluster, expect
 from scenarios import scenario
 
 # No member listens there, so several scenarios can use it at once.
 DEFAULT_PEER_URL = "http://localhost:2380"
 
 
-def start_as_a_package(c: Cluster, member: int, release: str = "") -> Server:
+def start_as_a_package(c: JoiningCluster, member: int, release: str = "") -> Server:
     flags = [f"--initial-advertise-peer-urls={DEFAULT_PEER_URL}", "--name=default"]
     return c.launch(member, *flags, release=release).ready()
 
 
 @scenario
-def only_a_cluster_that_was_never_used_gives_way(c: Cluster) -> None:
+def only_a_cluster_that_was_never_used_gives_way(c: JoiningCluster) -> None:
     for member, release in ((1, ""), (2, "3.5"), (3, "")):
         start_as_a_package(c, member, release)
         c.ctl("endpoint", "health", at=[member])
@@ -34,12 +35,12 @@ def only_a_cluster_that_was_never_used_gives_way(c: Cluster) -> None:
     c.await_members("m1 m2")
     c.launch(3, f"--join={c.urls(1, 2)}", "--name=default")
     await_page(c, 3, "readyz", "[-]join failed: --join leads to another cluster")
-    expect("two-clusters" in findings(c, 3), True)
+    expect("two-clusters" in kinds_of_findings(c, 3), True)
     expect([len(list(c.folder.glob(f"m{member}/removed-*/member/snap/db"))) for member in (1, 2, 3)], [1, 1, 0])
 
 
 @scenario
-def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: Cluster) -> None:
+def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: JoiningCluster) -> None:
     for member, release in ((1, ""), (2, "3.5")):
         start_as_a_package(c, member, release).stop()
     for member in (1, 2):
@@ -49,14 +50,14 @@ def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: Cluster) -> None:
 
 
 @scenario
-def a_cluster_that_join_has_founded_does_not_give_way(c: Cluster) -> None:
+def a_cluster_that_join_has_founded_does_not_give_way(c: JoiningCluster) -> None:
     for _ in range(2):
         c.launch(1, f"--initial-advertise-peer-urls={DEFAULT_PEER_URL}", f"--join={c.urls(1)}", "--cluster-size=1").ready().stop()
     expect(list(c.folder.glob("m1/removed-*")), [])
 
 
 @scenario
-def a_password_that_root_cannot_get_is_refused(c: Cluster) -> None:
+def a_password_that_root_cannot_get_is_refused(c: JoiningCluster) -> None:
     (c.folder / "password").write_text(73 * "p")
     flags = ["--enable-auth", "--root-password-file=password"]
     c.expect_refusal(c.join(1, "--cluster-size=3", *flags), "has 73 bytes")
@@ -67,7 +68,7 @@ def a_password_that_root_cannot_get_is_refused(c: Cluster) -> None:
     # A learner leaves authentication as it is.
     (c.folder / "password").write_text(72 * "p")
     c.join(2, *flags, "--permanent-learners=m2", "--max-learners=2").ready()
-    expect("authentication-off" in findings(c, 1), True)
+    expect("authentication-off" in kinds_of_findings(c, 1), True)
     c.ctl("user", "add", f"root:{72 * 'p'}", at=[1])
     c.ctl("auth", "enable", at=[1])
     c.servers[1].stop()
@@ -76,18 +77,18 @@ def a_password_that_root_cannot_get_is_refused(c: Cluster) -> None:
 
 
 @scenario
-def the_advice_for_swapped_addresses_works(c: Cluster) -> None:
+def the_advice_for_swapped_addresses_works(c: JoiningCluster) -> None:
     def advice() -> Any:
-        found = json.loads(c.attempt(*c.command("doctor", "-w", "json", at=[1])).stdout or "{}").get("findings", [])
+        found = c.findings(at=[1])
         return next((each["commands"] for each in found if each["title"] == "The peer URL of m2, m3 has changed"), None)
 
     c.found()
-    eventually("m1 leads", lambda: c.ctl("move-leader", f"{c.members()['m1']:x}"), tolerated=(Failed,))
+    c.move_leader(1)
     for member in (2, 3):
         c.servers[member].ready().stop()
     for member, other in ((2, 3), (3, 2)):
         c.join(member, f"--listen-peer-urls={c.peer_url(other)}", f"--initial-advertise-peer-urls={c.peer_url(other)}")
-    for command in eventually("the advice", advice):
+    for command in retry("the advice", advice):
         done = c.attempt(*shlex.split(command))
         expect((command, done.returncode, done.stderr), (command, 0, ""))
     listed = {each["name"]: each["peerURLs"] for each in c.read("member", "list")["members"]}
@@ -95,12 +96,12 @@ def the_advice_for_swapped_addresses_works(c: Cluster) -> None:
 
 
 @scenario
-def a_full_database_takes_a_pause_also_beside_etcd(c: Cluster) -> None:
+def a_full_database_takes_a_pause_also_beside_etcd(c: JoiningCluster) -> None:
     for member, release in ((1, ""), (2, "3.7")):
         c.launch(member, "--quota-backend-bytes=1000000", among=[1, 2], release=release)
     c.await_members("m1 m2")
     c.servers[1].ready()
-    while fetch(f"{c.urls(1)}/v3/kv/put", {"key": "aw==", "value": os.urandom(50_000).hex()})[0] == 200:
+    while c.page(1, "v3/kv/put", {"key": "aw==", "value": os.urandom(50_000).hex()})[0] == 200:
         pass
     for command, value in (("pause", "true"), ("resume", ""), ("pause", "true")):
         c.ctl("autopilot", command, at=[1])
@@ -112,7 +113,7 @@ def a_full_database_takes_a_pause_also_beside_etcd(c: Cluster) -> None:
 
 
 @scenario
-def a_signal_ends_a_member_that_waits_to_join(c: Cluster) -> None:
+def a_signal_ends_a_member_that_waits_to_join(c: JoiningCluster) -> None:
     def expect_end(server: Server, line: str) -> None:
         server.await_line(line)
         server.process.terminate()

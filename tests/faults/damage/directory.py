@@ -12,14 +12,13 @@ from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster import ACCOUNT, Cluster, flip, smudge
+from filled import ACCOUNT, FilledCluster, flip, smudge
 from harness import NETWORK_ERRORS, check, encoded, eventually, fetch, retry
 from scenarios import COMPARES_ACCOUNT, PUTS_PAID, lag, restart_with, scenario, spoil_without_checksums
 
 
-def link_to_other_disk(c: Cluster, member: int, name: str) -> None:
+def link_to_other_disk(c: FilledCluster, member: int, name: str) -> None:
     """Makes this directory of a new member a symbolic link to another file system."""
-    c.folder.mkdir(parents=True, exist_ok=True)
     others = [place for place in ("/dev/shm", "/var/tmp") if os.stat(place).st_dev != c.folder.stat().st_dev]
     check(others, "there is no second file system")
     link = c.folder / f"m{member}" / name
@@ -34,7 +33,7 @@ def counts_of(pid: int) -> tuple[int, int]:
 
 
 @scenario
-def a_repair_under_load_fails_no_request_and_reads_no_flag_again(c: Cluster) -> None:
+def a_repair_under_load_fails_no_request_and_reads_no_flag_again(c: FilledCluster) -> None:
     c.start(size=1)
     c.servers[0].stop()
     c.launch(0, "--force-new-cluster").ready()
@@ -44,7 +43,7 @@ def a_repair_under_load_fails_no_request_and_reads_no_flag_again(c: Cluster) -> 
         c.launch(member, "--initial-cluster-state=existing").ready()
     for member in (1, 2):
         c.await_metric(member, "quorate_data_verified", 1)
-    retry("m1 leads", lambda: c.ctl("move-leader", c.id_of(1)))
+    c.move_leader(1)
     written, failures, is_over = [0], [], threading.Event()
 
     def write() -> None:
@@ -74,7 +73,7 @@ def a_repair_under_load_fails_no_request_and_reads_no_flag_again(c: Cluster) -> 
 
 
 @scenario
-def a_stalled_member_learns_the_changes_of_members_from_its_repair(c: Cluster) -> None:
+def a_stalled_member_learns_the_changes_of_members_from_its_repair(c: FilledCluster) -> None:
     c.start("--auto-repair=false")
     restart_with(c, 2, lambda: smudge(c.db(2), ACCOUNT))
     c.servers[2].ready()
@@ -84,13 +83,13 @@ def a_stalled_member_learns_the_changes_of_members_from_its_repair(c: Cluster) -
     retry("a repair", lambda: c.ctl("member", "repair", "m2", at=[0]))
     c.size = 2
     c.await_repair(2)
-    retry("m2 leads", lambda: c.ctl("move-leader", c.id_of(2), at=[0, 2]))
+    c.move_leader(2, at=[0, 2])
     retry("another removal", lambda: c.ctl("member", "remove", c.id_of(0), at=[2]))
     # This would need the vote of m1 if raft at m2 still counted it.
     c.put(2, "alone")
 
 
-def works_on_another_disk(c: Cluster, name: str) -> None:
+def works_on_another_disk(c: FilledCluster, name: str) -> None:
     link_to_other_disk(c, 2, name)
     for member in range(3):
         c.launch_joining(member)
@@ -113,34 +112,34 @@ def works_on_another_disk(c: Cluster, name: str) -> None:
 
 
 @scenario
-def member_may_be_on_another_disk(c: Cluster) -> None:
+def member_may_be_on_another_disk(c: FilledCluster) -> None:
     works_on_another_disk(c, "member")
 
 
 @scenario
-def snap_may_be_on_another_disk(c: Cluster) -> None:
+def snap_may_be_on_another_disk(c: FilledCluster) -> None:
     works_on_another_disk(c, "member/snap")
 
 
 @scenario
-def the_log_may_be_on_another_disk(c: Cluster) -> None:
+def the_log_may_be_on_another_disk(c: FilledCluster) -> None:
     works_on_another_disk(c, "member/wal")
 
 
 @scenario
-def a_snapshot_from_etcd_is_installed_without_hard_links(c: Cluster) -> None:
+def a_snapshot_from_etcd_is_installed_without_hard_links(c: FilledCluster) -> None:
     link_to_other_disk(c, 2, "member/snap")
     for member in range(3):
         c.launch(member, programs=c.etcd if member == 0 else None)
     c.fill()
-    retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0)))
+    c.move_leader(0)
     lag(c, 2, writer=0)
     check(c.get(2, "late") == "59", "m2 has not caught up")
     check(ACCOUNT.encode() in (c.set_aside(2, "overwritten")[0] / "db").read_bytes(), "the verified database is gone")
 
 
 @scenario
-def a_member_without_a_needed_segment_stops_only_after_a_new_snapshot(c: Cluster) -> None:
+def a_member_without_a_needed_segment_stops_only_after_a_new_snapshot(c: FilledCluster) -> None:
     """The other scenarios scrub all the time, which would hide whether the member looks by itself."""
     for member in range(3):
         c.add(member, c.ours / "etcd", among=range(3), variables={"GOFAIL_FAILPOINTS": ""})
@@ -153,12 +152,12 @@ def a_member_without_a_needed_segment_stops_only_after_a_new_snapshot(c: Cluster
     has_renewed = c.servers[2].logged("the log is damaged")
     check(has_renewed or "its log is damaged" in answer.stdout + answer.stderr, answer)
     c.ctl("member", "can-stop", "m2", "--wait=1m")
-    restart_with(c, 2, lambda: None)
+    c.servers[2].restart()
     check(c.get(2) == ACCOUNT, "m2 has lost data")
 
 
 @scenario
-def directories_that_are_renamed_and_put_back_work_on(c: Cluster) -> None:
+def directories_that_are_renamed_and_put_back_work_on(c: FilledCluster) -> None:
     c.start()
     for server in c.servers.values():
         server.dir.rename(f"{server.dir}.bak")
@@ -170,12 +169,12 @@ def directories_that_are_renamed_and_put_back_work_on(c: Cluster) -> None:
     for number in range(30):
         c.put(number % 3, "late", str(number))
     c.expect_no_findings()
-    restart_with(c, 1, lambda: None)
+    c.servers[1].restart()
     check(c.get(1, "late") == "29", "a write is lost")
 
 
 @scenario
-def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: Cluster) -> None:
+def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: FilledCluster) -> None:
     c.start()
     c.servers[2].stop()
     shutil.rmtree(c.db(2).parent)
@@ -198,7 +197,7 @@ def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: 
 
 
 @scenario
-def an_overruled_member_answers_only_for_itself(c: Cluster) -> None:
+def an_overruled_member_answers_only_for_itself(c: FilledCluster) -> None:
     c.start()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     c.await_finding("data-differs", "refuses writes")
@@ -222,7 +221,7 @@ def an_overruled_member_answers_only_for_itself(c: Cluster) -> None:
 
 
 @scenario
-def committed_writes_that_a_majority_has_lost_are_kept_and_reported(c: Cluster) -> None:
+def committed_writes_that_a_majority_has_lost_are_kept_and_reported(c: FilledCluster) -> None:
     c.start()
     for member in (1, 2):
         restart_with(c, member, lambda: shutil.copytree(c.servers[member].dir, c.folder / f"old{member}"))
@@ -251,7 +250,7 @@ def committed_writes_that_a_majority_has_lost_are_kept_and_reported(c: Cluster) 
 
 
 @scenario
-def tokens_and_compactions_outlast_a_repair(c: Cluster) -> None:
+def tokens_and_compactions_outlast_a_repair(c: FilledCluster) -> None:
     c.start()
 
     def compact_after(writes: int) -> None:
@@ -260,9 +259,7 @@ def tokens_and_compactions_outlast_a_repair(c: Cluster) -> None:
         c.ctl("compact", "--physical", str(json.loads(c.ctl("get", "late", "-w", "json", at=[2]))["header"]["revision"]), at=[2])
 
     compact_after(6)
-    for words in ["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
-        c.ctl(*words, at=[2])
-    c.ctl_flags = ["--user=root:secret"]
+    c.ctl_flags = [c.enable_auth(at=[2])]
     token = c.call(2, "auth/authenticate", name="root", password="secret")["token"]
     retry("a repair", lambda: c.ctl("member", "repair", "m2", at=[2]))
     c.servers[2].await_line("replaced the database")
@@ -272,7 +269,7 @@ def tokens_and_compactions_outlast_a_repair(c: Cluster) -> None:
 
 
 @scenario
-def a_single_member_that_cannot_replay_its_log_ends_with_the_remedy(c: Cluster) -> None:
+def a_single_member_that_cannot_replay_its_log_ends_with_the_remedy(c: FilledCluster) -> None:
     c.start("--backend-batch-interval=1h", "--snapshot-count=100000", size=1)
     c.serve(0, "kv/txn", compare=COMPARES_ACCOUNT, success=[{"request_put": {"key": encoded("account")}}])
     c.put(0, "makes-it-committed")
@@ -283,7 +280,7 @@ def a_single_member_that_cannot_replay_its_log_ends_with_the_remedy(c: Cluster) 
 
 
 @scenario
-def a_restore_may_be_copied_over_the_old_files(c: Cluster) -> None:
+def a_restore_may_be_copied_over_the_old_files(c: FilledCluster) -> None:
     c.start(size=1)
     c.put(0, "account", "ruined")
     c.servers[0].stop()
@@ -297,7 +294,7 @@ def a_restore_may_be_copied_over_the_old_files(c: Cluster) -> None:
 
 
 @scenario
-def an_unreadable_database_beside_an_older_log_waits_for_a_majority(c: Cluster) -> None:
+def an_unreadable_database_beside_an_older_log_waits_for_a_majority(c: FilledCluster) -> None:
     """m2 lacks the last write, so a repair from it alone would lose that."""
     c.start()
     for member in range(3):
@@ -319,10 +316,10 @@ def an_unreadable_database_beside_an_older_log_waits_for_a_majority(c: Cluster) 
     check(c.get(2, "last") == "x", "the last write is lost")
 
 
-def depose_m0(c: Cluster) -> None:
+def depose_m0(c: FilledCluster) -> None:
     """Leaves m0 down, with entries in its log that the others replace. The election timeout must be long enough for m0 to take
     these writes before it notices that it is alone."""
-    retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0)))
+    c.move_leader(0)
     for member in (1, 2):
         c.kill(member)
     with ExitStack() as connections:
@@ -335,7 +332,7 @@ def depose_m0(c: Cluster) -> None:
         c.servers[member].start()
 
 
-def start_m0_with_the_database_of_m1(c: Cluster) -> None:
+def start_m0_with_the_database_of_m1(c: FilledCluster) -> None:
     c.servers[1].stop()
     shutil.copyfile(c.db(1), c.db(0))
     for member in (1, 0):
@@ -343,7 +340,7 @@ def start_m0_with_the_database_of_m1(c: Cluster) -> None:
 
 
 @scenario
-def a_deposed_leader_with_the_database_of_another_member_gets_its_v2_keys_too(c: Cluster) -> None:
+def a_deposed_leader_with_the_database_of_another_member_gets_its_v2_keys_too(c: FilledCluster) -> None:
     c.start("--election-timeout=3000", "--enable-v2")
     keys = [f"{server.client}/v2/keys" for server in c.servers.values()]
     retry("a v2 write", lambda: fetch(f"{keys[0]}/early?value=1", method="PUT"))
@@ -357,7 +354,7 @@ def a_deposed_leader_with_the_database_of_another_member_gets_its_v2_keys_too(c:
 
 
 @scenario
-def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> None:
+def a_deposed_leader_goes_on_from_the_database_of_another_member(c: FilledCluster) -> None:
     """Its log has other entries at the indexes that this database has applied."""
     c.start("--election-timeout=3000")
     depose_m0(c)
@@ -365,6 +362,5 @@ def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> 
     start_m0_with_the_database_of_m1(c)
     check((c.get(0, "last"), c.get(0, "tail/00")) == ("x", ""), "m0 lacks the data of the others")
     c.put(0, "more")
-    c.servers[0].stop()
-    c.servers[0].start()
+    c.servers[0].restart()
     check(c.get(0, "more") == "x", "m0 has lost a write")

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from cluster import PAGE_BYTES, Cluster, overwrite
+from filled import PAGE_BYTES, FilledCluster, overwrite
 from harness import NETWORK_ERRORS, Failed, check, encoded, eventually, retry
 
 KEYS = 200
@@ -27,7 +27,7 @@ def value_of(number: int) -> str:
 class Load(threading.Thread):
     """Overwrites keys through all members in turn, and checks a linearizable read after each write."""
 
-    def __init__(self, c: Cluster) -> None:
+    def __init__(self, c: FilledCluster) -> None:
         super().__init__(daemon=True)
         self.c = c
         # The number of the last acknowledged write of each key. It may also have that of a write whose outcome is unknown.
@@ -80,7 +80,7 @@ def spoil(path: Path, earlier: bytes, kind: str, rng: random.Random) -> None:
         overwrite(path, start, pages[kind].ljust(PAGE_BYTES, b"\0")[: path.stat().st_size - start])
 
 
-def is_sound(c: Cluster, member: int, scrubbed_after: float) -> bool:
+def is_sound(c: FilledCluster, member: int, scrubbed_after: float) -> bool:
     """Whether all three are voters with equal data, and the member's last scrub has found nothing that matters."""
     server = c.servers[member]
     # As a service manager would. A member that has lost its whole log waits for that, since it may have the last copy.
@@ -90,12 +90,12 @@ def is_sound(c: Cluster, member: int, scrubbed_after: float) -> bool:
     age = c.metric(member, "quorate_scrub_age_seconds")
     if age is None or time.monotonic() - age - 1 < scrubbed_after or c.metric(member, "quorate_data_equal_members") != 2:
         return False
-    findings = [each for each in c.findings() if (each["kind"], each["level"]) != ("log-damaged", "warning")]
+    findings = [each for each in c.present_findings() if (each["kind"], each["level"]) != ("log-damaged", "warning")]
     check(not findings, findings)
     return all(c.metric(each, "quorate_data_verified") for each in range(3))
 
 
-def await_soundness(c: Cluster, member: int, is_stopped: bool, fault: str) -> float:
+def await_soundness(c: FilledCluster, member: int, is_stopped: bool, fault: str) -> float:
     """Returns the time since the member has first logged the damage, or 0 if it has met none."""
     log = c.servers[member].log
     logged_bytes = log.stat().st_size
@@ -111,7 +111,7 @@ def await_soundness(c: Cluster, member: int, is_stopped: bool, fault: str) -> fl
     return time.monotonic() - noticed_at[0] if noticed_at else 0
 
 
-def random_faults(seed: int, count: int, c: Cluster) -> None:
+def random_faults(seed: int, count: int, c: FilledCluster) -> None:
     rng = random.Random(seed)
     for member in range(3):
         c.launch_joining(member, "--snapshot-count=100")
@@ -145,5 +145,5 @@ def random_faults(seed: int, count: int, c: Cluster) -> None:
         # Otherwise the member would take the next fault for damage that comes back.
         for folder in old:
             shutil.rmtree(folder)
-        c.attempt(*c.command("compact", retry("a status", lambda: c.call(member, "maintenance/status"))["header"]["revision"]))
+        c.attempt(*c.command("compact", retry("a status", lambda: c.status(member))["header"]["revision"]))
     c.figures.append(f"{count} faults: {dict(outcomes)}; the slowest repair took {slowest_secs:.0f} s")

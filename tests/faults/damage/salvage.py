@@ -8,14 +8,14 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster import ACCOUNT, PAGE_BYTES, Cluster, offsets_of, overwrite, smudge
+from filled import ACCOUNT, PAGE_BYTES, FilledCluster, offsets_of, overwrite, smudge
 from harness import check, encoded, eventually
 from scenarios import scenario
 
 SIBLING = "value-29-" + "x" * 1500
 
 
-def start_with_a_short_log(c: Cluster) -> None:
+def start_with_a_short_log(c: FilledCluster) -> None:
     """The log of a restored member lacks the earlier writes, like any old one."""
     c.start(size=1)
     c.wipe(0)
@@ -34,7 +34,7 @@ def fingerprint(folder: Path) -> dict[Path, bytes]:
 
 
 @scenario
-def damage_in_an_obsolete_value_stops_nothing(c: Cluster) -> None:
+def damage_in_an_obsolete_value_stops_nothing(c: FilledCluster) -> None:
     start_with_a_short_log(c)
     c.put(0, "account", "newer")
     c.servers[0].stop()
@@ -43,7 +43,7 @@ def damage_in_an_obsolete_value_stops_nothing(c: Cluster) -> None:
     key_index.unlink()
     c.launch(0).ready()
     c.expect_unavailable(0, "kv/range", key=encoded("account"), revision=32)
-    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"])
+    c.ctl("compact", "--physical", c.status(0)["header"]["revision"])
     c.commit(0)
     check(b"?" * len(ACCOUNT) not in (c.folder / "commit.db").read_bytes(), "the snapshot has the damaged value")
     c.ctl("defrag")
@@ -55,7 +55,7 @@ def damage_in_an_obsolete_value_stops_nothing(c: Cluster) -> None:
 
 
 @scenario
-def recover_saves_what_is_intact_and_lists_the_rest(c: Cluster) -> None:
+def recover_saves_what_is_intact_and_lists_the_rest(c: FilledCluster) -> None:
     c.start(size=1)
     c.put(0, "account", "the-newest-value")
     for number in range(8):
@@ -81,7 +81,7 @@ def recover_saves_what_is_intact_and_lists_the_rest(c: Cluster) -> None:
 
 
 @scenario
-def recover_needs_neither_the_meta_pages_nor_the_list_of_buckets(c: Cluster) -> None:
+def recover_needs_neither_the_meta_pages_nor_the_list_of_buckets(c: FilledCluster) -> None:
     start_with_a_short_log(c)
     c.servers[0].stop()
     source = c.servers[0].dir
@@ -103,7 +103,7 @@ def recover_needs_neither_the_meta_pages_nor_the_list_of_buckets(c: Cluster) -> 
 
 
 @scenario
-def recover_needs_no_ids_in_the_log_of_its_only_source(c: Cluster) -> None:
+def recover_needs_no_ids_in_the_log_of_its_only_source(c: FilledCluster) -> None:
     start_with_a_short_log(c)
     c.put(0, "account", "newer")
     c.servers[0].stop()
@@ -114,7 +114,7 @@ def recover_needs_no_ids_in_the_log_of_its_only_source(c: Cluster) -> None:
 
 
 @scenario
-def recover_applies_the_entries_behind_a_hole(c: Cluster) -> None:
+def recover_applies_the_entries_behind_a_hole(c: FilledCluster) -> None:
     start_with_a_short_log(c)
     c.servers[0].stop()
     old = shutil.copytree(c.servers[0].dir, c.folder / "old")
@@ -136,7 +136,7 @@ def recover_applies_the_entries_behind_a_hole(c: Cluster) -> None:
 
 
 @scenario
-def recover_does_not_take_an_older_log_for_all_of_a_damaged_database(c: Cluster) -> None:
+def recover_does_not_take_an_older_log_for_all_of_a_damaged_database(c: FilledCluster) -> None:
     c.start(size=1)
     source = c.servers[0].dir
     old = shutil.copytree(source / "member/wal", c.folder / "old")
@@ -161,7 +161,7 @@ def recover_does_not_take_an_older_log_for_all_of_a_damaged_database(c: Cluster)
 
 
 @scenario
-def recover_saves_a_log_without_its_database(c: Cluster) -> None:
+def recover_saves_a_log_without_its_database(c: FilledCluster) -> None:
     start_with_a_short_log(c)
     c.put(0, "logged", "after the restore")
     c.servers[0].stop()
@@ -171,7 +171,7 @@ def recover_saves_a_log_without_its_database(c: Cluster) -> None:
 
 
 @scenario
-def recover_saves_a_damaged_database_without_its_log(c: Cluster) -> None:
+def recover_saves_a_damaged_database_without_its_log(c: FilledCluster) -> None:
     c.start(size=1)
     c.servers[0].stop()
     shutil.rmtree(c.servers[0].dir / "member/wal")
@@ -181,7 +181,7 @@ def recover_saves_a_damaged_database_without_its_log(c: Cluster) -> None:
 
 
 @scenario
-def recover_refuses_histories_that_have_parted(c: Cluster) -> None:
+def recover_refuses_histories_that_have_parted(c: FilledCluster) -> None:
     """Both have the same term and revision at each index, and one has saved snapshots since."""
     c.start(size=1)
     c.servers[0].stop()
@@ -199,7 +199,7 @@ def recover_refuses_histories_that_have_parted(c: Cluster) -> None:
 
 
 @scenario
-def recover_knows_what_the_members_know_by_any_path(c: Cluster) -> None:
+def recover_knows_what_the_members_know_by_any_path(c: FilledCluster) -> None:
     c.start(size=1)
     shutil.copy(c.folder / "commit.db", c.folder / "old.db")
     c.put(0, "account", "only-at-m2")
@@ -230,7 +230,7 @@ def recover_knows_what_the_members_know_by_any_path(c: Cluster) -> None:
 
 
 @scenario
-def a_salvaged_cluster_still_has_root(c: Cluster) -> None:
+def a_salvaged_cluster_still_has_root(c: FilledCluster) -> None:
     c.start(size=1)
     for name in ["root", *(f"user-{number}-" + "x" * 100 for number in range(15))]:
         c.ctl("user", "add", f"{name}:secret")
@@ -249,16 +249,15 @@ def a_salvaged_cluster_still_has_root(c: Cluster) -> None:
 
 
 @scenario
-def a_salvage_does_not_open_a_protected_cluster(c: Cluster) -> None:
+def a_salvage_does_not_open_a_protected_cluster(c: FilledCluster) -> None:
     c.start(size=1)
-    for words in ("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable"):
-        c.ctl(*words)
-    c.ctl("--user=root:secret", "snapshot", "save", str(c.folder / "users.db"))
+    root = c.enable_auth()
+    c.ctl(root, "snapshot", "save", str(c.folder / "users.db"))
     # Only the database of a restored member knows that authentication is on.
     c.wipe(0)
     c.restore(0, "users.db")
     c.launch(0).ready()
-    c.ctl("--user=root:secret", "put", "logged", "private")
+    c.ctl(root, "put", "logged", "private")
     c.servers[0].stop()
     c.db(0).unlink()
     c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost: whether authentication was on. It is on")
@@ -267,7 +266,7 @@ def a_salvage_does_not_open_a_protected_cluster(c: Cluster) -> None:
 
 
 @scenario
-def recover_takes_members_that_were_founded_by_different_programs(c: Cluster) -> None:
+def recover_takes_members_that_were_founded_by_different_programs(c: FilledCluster) -> None:
     c.size = 2
     for member, programs in enumerate([c.ours, c.etcd]):
         c.launch(member, programs=programs)

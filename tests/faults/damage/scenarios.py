@@ -6,10 +6,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from cluster import ACCOUNT, PAGE_BYTES, Cluster, flip, offsets_of, overwrite, smudge
+from filled import ACCOUNT, PAGE_BYTES, FilledCluster, flip, offsets_of, overwrite, smudge
 from harness import CACHE, Failed, Word, check, encoded, fetch, output, retry
 
-Scenario = Callable[[Cluster], None]
+Scenario = Callable[[FilledCluster], None]
 SCENARIOS: list[Scenario] = []
 COMPARES_ACCOUNT = [{"key": encoded("account"), "target": "VALUE", "result": "EQUAL", "value": encoded(ACCOUNT)}]
 PUTS_PAID = [{"request_put": {"key": encoded("paid"), "value": encoded("yes")}}]
@@ -20,14 +20,14 @@ def scenario(function: Scenario) -> Scenario:
     return function
 
 
-def restart_with(c: Cluster, member: int, damage: Callable[[], object]) -> None:
+def restart_with(c: FilledCluster, member: int, damage: Callable[[], object]) -> None:
     c.servers[member].stop()
     damage()
     c.servers[member].start()
 
 
 @scenario
-def a_flipped_bit_is_never_served_and_is_repaired(c: Cluster) -> None:
+def a_flipped_bit_is_never_served_and_is_repaired(c: FilledCluster) -> None:
     c.start()
     member_id = c.id_of(2)
     c.servers[2].stop()
@@ -49,7 +49,7 @@ def a_flipped_bit_is_never_served_and_is_repaired(c: Cluster) -> None:
 
 
 @scenario
-def a_database_that_cannot_be_opened_is_replaced_until_the_damage_comes_back(c: Cluster) -> None:
+def a_database_that_cannot_be_opened_is_replaced_until_the_damage_comes_back(c: FilledCluster) -> None:
     c.start()
     restart_with(c, 1, lambda: overwrite(c.db(1), 0, bytes(2 * PAGE_BYTES)))
     c.await_repair(1)
@@ -63,10 +63,10 @@ def a_database_that_cannot_be_opened_is_replaced_until_the_damage_comes_back(c: 
 
 
 @scenario
-def a_damaged_leader_hands_over_and_waits_for_the_end_of_a_pause(c: Cluster) -> None:
+def a_damaged_leader_hands_over_and_waits_for_the_end_of_a_pause(c: FilledCluster) -> None:
     c.start()
     retry("a pause", lambda: c.ctl("autopilot", "pause"))
-    retry("m2 leads", lambda: c.ctl("move-leader", c.id_of(2)))
+    c.move_leader(2)
     smudge(c.db(2), ACCOUNT)
     c.await_finding("database-damaged", "autopilot pause")
     c.await_metric(2, "etcd_server_is_leader", 0)
@@ -77,7 +77,7 @@ def a_damaged_leader_hands_over_and_waits_for_the_end_of_a_pause(c: Cluster) -> 
 
 
 @scenario
-def a_member_that_cannot_apply_still_votes(c: Cluster) -> None:
+def a_member_that_cannot_apply_still_votes(c: FilledCluster) -> None:
     c.start("--auto-repair=false")
     restart_with(c, 2, lambda: smudge(c.db(2), ACCOUNT))
     c.servers[2].ready()
@@ -93,7 +93,7 @@ def a_member_that_cannot_apply_still_votes(c: Cluster) -> None:
 
 
 @scenario
-def two_damaged_members_are_repaired_and_three_discard_nothing(c: Cluster) -> None:
+def two_damaged_members_are_repaired_and_three_discard_nothing(c: FilledCluster) -> None:
     c.start()
 
     def damage(*members: int) -> None:
@@ -123,7 +123,7 @@ def two_damaged_members_are_repaired_and_three_discard_nothing(c: Cluster) -> No
 
 
 @scenario
-def a_single_member_goes_on_and_is_recovered_with_its_archive(c: Cluster) -> None:
+def a_single_member_goes_on_and_is_recovered_with_its_archive(c: FilledCluster) -> None:
     # The log of a restored member lacks the earlier writes.
     c.start(size=1)
     c.wipe(0)
@@ -149,7 +149,7 @@ def a_single_member_goes_on_and_is_recovered_with_its_archive(c: Cluster) -> Non
 
 
 @scenario
-def recover_promises_nothing_for_a_database_of_which_nothing_is_left(c: Cluster) -> None:
+def recover_promises_nothing_for_a_database_of_which_nothing_is_left(c: FilledCluster) -> None:
     """It may have come from a snapshot, whose keys no log has."""
     c.start(size=1)
     c.servers[0].stop()
@@ -159,7 +159,7 @@ def recover_promises_nothing_for_a_database_of_which_nothing_is_left(c: Cluster)
 
 
 @scenario
-def recover_combines_the_best_log_with_a_sound_database(c: Cluster) -> None:
+def recover_combines_the_best_log_with_a_sound_database(c: FilledCluster) -> None:
     c.start()
     c.kill(0)
     for number in range(50):
@@ -179,7 +179,7 @@ def recover_combines_the_best_log_with_a_sound_database(c: Cluster) -> None:
 
 
 @scenario
-def a_member_from_an_older_snapshot_is_named_and_repaired_on_command(c: Cluster) -> None:
+def a_member_from_an_older_snapshot_is_named_and_repaired_on_command(c: FilledCluster) -> None:
     c.start(size=1)
     c.put(0, "account", "older")
     c.ctl("snapshot", "save", str(c.folder / "old.db"))
@@ -195,25 +195,25 @@ def a_member_from_an_older_snapshot_is_named_and_repaired_on_command(c: Cluster)
     check(not c.ctl("alarm", "list", at=[1]), "an alarm was raised")
     c.follow(finding)
     c.await_repair(0)
-    retry("m0 leads, and so archives", lambda: c.ctl("move-leader", c.id_of(0)))
+    c.move_leader(0)
     archived = retry("a snapshot", lambda: c.etcdutl("archive", "get", c.folder / "archive", "account", "--print-value-only"))
     check(ACCOUNT in archived, f"the archive has {archived}")
 
 
 @scenario
-def a_member_of_etcd_is_compared_when_it_compacts(c: Cluster) -> None:
+def a_member_of_etcd_is_compared_when_it_compacts(c: FilledCluster) -> None:
     for member in range(3):
         c.launch(member, programs=c.etcd if member == 2 else None)
     c.fill()
     restart_with(c, 2, lambda: flip(c.db(2), ACCOUNT))
     check("not compared with m2" in " ".join(c.attempt(*c.command("doctor")).stdout.split()), "doctor hides the gap")
     c.servers[2].ready()
-    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"], at=[2])
+    c.ctl("compact", "--physical", c.status(0)["header"]["revision"], at=[2])
     c.await_finding("data-differs", "The data of m2 differs")
 
 
 @scenario
-def a_running_member_makes_its_damaged_log_obsolete(c: Cluster) -> None:
+def a_running_member_makes_its_damaged_log_obsolete(c: FilledCluster) -> None:
     c.start()
     member_id = c.id_of(1)
     smudge(c.segments(1)[-1], ACCOUNT)
@@ -226,7 +226,7 @@ def a_running_member_makes_its_damaged_log_obsolete(c: Cluster) -> None:
 
 
 @scenario
-def a_log_that_may_lack_a_vote_never_votes_again(c: Cluster) -> None:
+def a_log_that_may_lack_a_vote_never_votes_again(c: FilledCluster) -> None:
     for member in range(3):
         c.launch_joining(member)
     c.fill()
@@ -250,7 +250,7 @@ def a_log_that_may_lack_a_vote_never_votes_again(c: Cluster) -> None:
 
 
 @scenario
-def a_member_without_its_directory_stops_voting_and_still_saves_its_data(c: Cluster) -> None:
+def a_member_without_its_directory_stops_voting_and_still_saves_its_data(c: FilledCluster) -> None:
     c.start()
     shutil.rmtree(c.servers[0].dir)
     c.await_finding("directory-lost", "The others are a sound majority")
@@ -267,7 +267,7 @@ def a_member_without_its_directory_stops_voting_and_still_saves_its_data(c: Clus
 
 
 @scenario
-def a_member_without_its_directory_survives_a_snapshot_that_falls_due(c: Cluster) -> None:
+def a_member_without_its_directory_survives_a_snapshot_that_falls_due(c: FilledCluster) -> None:
     c.start("--snapshot-count=1", size=1)
     shutil.rmtree(c.servers[0].dir)
     acknowledged = 0
@@ -280,7 +280,7 @@ def a_member_without_its_directory_survives_a_snapshot_that_falls_due(c: Cluster
 
 
 @scenario
-def a_database_that_is_replaced_under_a_single_member_is_noticed(c: Cluster) -> None:
+def a_database_that_is_replaced_under_a_single_member_is_noticed(c: FilledCluster) -> None:
     c.start(size=1)
     Path(shutil.copy(c.db(0), c.folder / "copy")).rename(c.db(0))
     # No write follows, so the member must notice it while it is idle.
@@ -289,7 +289,7 @@ def a_database_that_is_replaced_under_a_single_member_is_noticed(c: Cluster) -> 
 
 
 @scenario
-def deleted_databases_are_saved_before_their_members_stop(c: Cluster) -> None:
+def deleted_databases_are_saved_before_their_members_stop(c: FilledCluster) -> None:
     c.start()
     retry("a pause", lambda: c.ctl("autopilot", "pause"))
     for member in range(3):
@@ -300,7 +300,7 @@ def deleted_databases_are_saved_before_their_members_stop(c: Cluster) -> None:
 
 
 @scenario
-def a_log_that_is_replaced_by_its_copy_loses_no_write(c: Cluster) -> None:
+def a_log_that_is_replaced_by_its_copy_loses_no_write(c: FilledCluster) -> None:
     c.start(size=1)
     log = c.segments(0)[-1]
     Path(shutil.copy(log, c.folder / "copy")).rename(log)
@@ -310,13 +310,12 @@ def a_log_that_is_replaced_by_its_copy_loses_no_write(c: Cluster) -> None:
     retry("a new segment", lambda: c.segments(0)[-1] != log)
     c.put(0, "late", "2")
     c.commit(0)
-    c.servers[0].stop()
-    c.servers[0].start()
+    c.servers[0].restart()
     check(c.get(0, "late") == "2" and c.get(0, "in-the-old-file") == "1", "a write is lost")
 
 
 @scenario
-def recover_prefers_a_verified_database_to_one_that_may_differ(c: Cluster) -> None:
+def recover_prefers_a_verified_database_to_one_that_may_differ(c: FilledCluster) -> None:
     c.start("--snapshot-count=100000")
     for member in range(3):
         c.servers[member].stop()
@@ -326,7 +325,7 @@ def recover_prefers_a_verified_database_to_one_that_may_differ(c: Cluster) -> No
 
 
 @scenario
-def no_database_is_taken_from_a_forced_cluster(c: Cluster) -> None:
+def no_database_is_taken_from_a_forced_cluster(c: FilledCluster) -> None:
     c.start()
     for member in range(3):
         c.kill(member)
@@ -337,7 +336,7 @@ def no_database_is_taken_from_a_forced_cluster(c: Cluster) -> None:
 
 
 @scenario
-def recover_and_a_start_read_behind_a_hole_in_applied_entries(c: Cluster) -> None:
+def recover_and_a_start_read_behind_a_hole_in_applied_entries(c: FilledCluster) -> None:
     c.start("--snapshot-count=100000", "--backend-batch-interval=1h", size=1)
     for number in range(20):
         c.put(0, "late", str(number))
@@ -351,7 +350,7 @@ def recover_and_a_start_read_behind_a_hole_in_applied_entries(c: Cluster) -> Non
 
 
 @scenario
-def the_database_of_another_cluster_is_never_served(c: Cluster) -> None:
+def the_database_of_another_cluster_is_never_served(c: FilledCluster) -> None:
     c.start(size=1)
     c.put(0, "account", "foreign")
     c.servers[0].stop()
@@ -368,12 +367,12 @@ def the_database_of_another_cluster_is_never_served(c: Cluster) -> None:
     check(c.get(0) == ACCOUNT and c.set_aside(0), "the member serves the other cluster's data")
 
 
-def spoil_without_checksums(c: Cluster, member: int) -> None:
+def spoil_without_checksums(c: FilledCluster, member: int) -> None:
     flip(c.db(member), ACCOUNT)
     (c.servers[member].dir / "member/checksums").unlink()
 
 
-def overwrites_no_sound_database(c: Cluster, is_restarted: bool) -> None:
+def overwrites_no_sound_database(c: FilledCluster, is_restarted: bool) -> None:
     c.start()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     c.await_finding("data-differs", "m1 differs from that of the majority")
@@ -385,7 +384,7 @@ def overwrites_no_sound_database(c: Cluster, is_restarted: bool) -> None:
     c.ctl("snapshot", "save", "--consistency=s", str(c.folder / "commit.db"), at=[1])
     c.servers[0].stop()
     if is_restarted:
-        restart_with(c, 1, lambda: None)
+        c.servers[1].restart()
     else:
         report = c.etcdutl("recover", "--endpoints", c.servers[1].client, c.servers[0].dir, "--dry-run", status=1)
         check("its data differs from that of other members" in report, report)
@@ -399,16 +398,16 @@ def overwrites_no_sound_database(c: Cluster, is_restarted: bool) -> None:
 
 
 @scenario
-def a_member_that_differs_overwrites_no_sound_database(c: Cluster) -> None:
+def a_member_that_differs_overwrites_no_sound_database(c: FilledCluster) -> None:
     overwrites_no_sound_database(c, is_restarted=False)
 
 
 @scenario
-def a_member_that_differs_still_knows_it_after_a_restart(c: Cluster) -> None:
+def a_member_that_differs_still_knows_it_after_a_restart(c: FilledCluster) -> None:
     overwrites_no_sound_database(c, is_restarted=True)
 
 
-def lag(c: Cluster, member: int, writer: int, meanwhile: Callable[[], object] = lambda: None) -> None:
+def lag(c: FilledCluster, member: int, writer: int, meanwhile: Callable[[], object] = lambda: None) -> None:
     """Restarts the member after so many writes that it needs a snapshot."""
     c.servers[member].stop()
     for number in range(60):
@@ -418,7 +417,7 @@ def lag(c: Cluster, member: int, writer: int, meanwhile: Callable[[], object] = 
 
 
 @scenario
-def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
+def a_member_that_differs_and_lags_keeps_its_database(c: FilledCluster) -> None:
     c.start()
     lag(c, 1, writer=0)
     check(c.get(1, "late") == "59" and not c.set_aside(1, "[do]*"), "an equal database was kept")
@@ -429,14 +428,13 @@ def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
     lag(c, 1, writer=0, meanwhile=lambda: overwrite(mark, 0, b"\t"))
     retry("m1 has the data of the leader", lambda: c.get(1) == ACCOUNT and not mark.exists())
     [kept] = c.set_aside(1, "differed")
-    place = ["--name=m5", f"--initial-cluster={c.initial_cluster([5])}", f"--initial-advertise-peer-urls={c.peer_url(5)}"]
-    c.etcdutl("snapshot", "restore", kept / "db", "--skip-hash-check", "--data-dir", c.folder / "m5", "--initial-cluster-token=new", *place)
+    c.etcdutl("snapshot", "restore", kept / "db", "--skip-hash-check", *c.identity(5, [5]), "--initial-cluster-token=new")
     c.add(5, c.ours / "etcd", among=[5]).ready()
     check(c.get(5) == own_value != ACCOUNT, "the copy lacks the old value")
 
 
 @scenario
-def only_an_operator_gives_up_a_database_that_differs(c: Cluster) -> None:
+def only_an_operator_gives_up_a_database_that_differs(c: FilledCluster) -> None:
     c.start()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     retry("m1 knows it", lambda: (c.servers[1].dir / "member/differs").exists())
@@ -452,7 +450,7 @@ def only_an_operator_gives_up_a_database_that_differs(c: Cluster) -> None:
 
 
 @scenario
-def a_member_that_has_differed_and_cannot_start_keeps_its_database(c: Cluster) -> None:
+def a_member_that_has_differed_and_cannot_start_keeps_its_database(c: FilledCluster) -> None:
     c.start()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     retry("m1 knows it", lambda: (c.servers[1].dir / "member/differs").exists())
@@ -469,13 +467,13 @@ def a_member_that_has_differed_and_cannot_start_keeps_its_database(c: Cluster) -
 
 
 @scenario
-def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: Cluster) -> None:
+def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: FilledCluster) -> None:
     for member in range(3):
         c.launch(member, programs=None if member == 1 else c.etcd)
     c.fill()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     c.servers[1].ready()
-    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"], at=[0])
+    c.ctl("compact", "--physical", c.status(0)["header"]["revision"], at=[0])
     retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
     lag(c, 1, writer=0)
     retry("m1 is ready", lambda: fetch(f"{c.servers[1].client}/readyz") and c.get(1) == ACCOUNT)
@@ -483,7 +481,7 @@ def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: Cluster) -> No
 
 
 @scenario
-def a_verified_member_remembers_its_dispute_with_an_unverified_majority(c: Cluster) -> None:
+def a_verified_member_remembers_its_dispute_with_an_unverified_majority(c: FilledCluster) -> None:
     c.start()
     for member in range(3):
         c.servers[member].stop()
@@ -500,7 +498,7 @@ def a_verified_member_remembers_its_dispute_with_an_unverified_majority(c: Clust
 
 
 @scenario
-def a_leader_that_does_not_know_of_its_difference_overwrites_no_verified_database(c: Cluster) -> None:
+def a_leader_that_does_not_know_of_its_difference_overwrites_no_verified_database(c: FilledCluster) -> None:
     c.start()
     c.servers[2].stop()
     for number in range(60):
@@ -518,7 +516,7 @@ def a_leader_that_does_not_know_of_its_difference_overwrites_no_verified_databas
 
 
 @scenario
-def a_leader_that_may_be_wrong_hands_over(c: Cluster) -> None:
+def a_leader_that_may_be_wrong_hands_over(c: FilledCluster) -> None:
     c.start()
     c.servers[2].stop()
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
@@ -533,27 +531,27 @@ def a_leader_that_may_be_wrong_hands_over(c: Cluster) -> None:
 
 
 @scenario
-def a_leader_of_etcd_that_differs_overwrites_no_verified_database(c: Cluster) -> None:
+def a_leader_of_etcd_that_differs_overwrites_no_verified_database(c: FilledCluster) -> None:
     for member in range(3):
         c.launch(member, programs=c.etcd if member == 2 else None)
     c.fill()
     restart_with(c, 2, lambda: flip(c.db(2), ACCOUNT))
     c.servers[2].ready()
-    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"], at=[2])
+    c.ctl("compact", "--physical", c.status(0)["header"]["revision"], at=[2])
     for member in (0, 1):
         c.await_metric(member, "quorate_data_differing_members", 1)
     c.servers[1].stop()
     for number in range(60):
         c.put(0, "late", str(number))
-    retry("m2 leads", lambda: c.ctl("move-leader", c.id_of(2), at=[0, 2]))
+    c.move_leader(2, at=[0, 2])
     c.servers[1].start()
     retry("m1 refuses or catches up", lambda: c.servers[1].logged("differs from that of a verified member|ready to serve"))
-    retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0), at=[0, 2]))
+    c.move_leader(0, at=[0, 2])
     check(c.get(1) == ACCOUNT, "a sound member has got the wrong value")
 
 
 @scenario
-def recover_compares_the_directories_of_etcd(c: Cluster) -> None:
+def recover_compares_the_directories_of_etcd(c: FilledCluster) -> None:
     for member in range(3):
         c.launch(member, programs=c.etcd)
     c.fill()
@@ -575,7 +573,7 @@ def recover_compares_the_directories_of_etcd(c: Cluster) -> None:
 
 
 @scenario
-def recover_compares_the_databases_that_stand_in_for_a_lost_one(c: Cluster) -> None:
+def recover_compares_the_databases_that_stand_in_for_a_lost_one(c: FilledCluster) -> None:
     c.start(size=1)
     for words in ["role", "add", "reader"], ["role", "grant-permission", "reader", "read", "permitted-key"]:
         c.ctl(*words)
@@ -602,7 +600,7 @@ def recover_compares_the_databases_that_stand_in_for_a_lost_one(c: Cluster) -> N
 
 
 @scenario
-def recover_compares_an_unverified_member_with_its_archive(c: Cluster) -> None:
+def recover_compares_an_unverified_member_with_its_archive(c: FilledCluster) -> None:
     c.start(size=1)
     c.wipe(0)
     c.restore(0, "commit.db")

@@ -3,37 +3,37 @@
 import json
 import shutil
 import signal
-import subprocess
 import time
 import urllib.error
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from cluster import Cluster, Finding
-from faults import certify, fault, on_slow_disk, put, with_slow_disk
-from harness import Failed, check, encoded, eventually, fetch, output, retry
+from cluster import Finding
+from diagnosed import DiagnosedCluster
+from faults import fault, on_slow_disk, put, with_slow_disk
+from harness import check, encoded, eventually, fetch, output, retry
 
 
-def is_healthy(c: Cluster, member: int, path: str) -> bool:
+def is_healthy(c: DiagnosedCluster, member: int, path: str) -> bool:
     try:
         return bool(fetch(f"{c.servers[member].client}{path}"))
     except (urllib.error.HTTPError, TimeoutError):
         return False
 
 
-def drop_large_packets(c: Cluster) -> None:
+def drop_large_packets(c: DiagnosedCluster) -> None:
     ports = ",".join(str(c.port(member, 1)) for member in c.servers)
     c.filter(f"from-port={ports} large", f"to-port={ports} large")
 
 
-def stop_writes(c: Cluster) -> None:
+def stop_writes(c: DiagnosedCluster) -> None:
     c.attempt(*c.command("put", "large", "v" * 5000))
     check(c.attempt(*c.command("endpoint", "health")).returncode == 1, "`endpoint health` passes although nothing commits")
 
 
 @fault
-def large_packets_are_lost(c: Cluster) -> None:
+def large_packets_are_lost(c: DiagnosedCluster) -> None:
     c.start()
     drop_large_packets(c)
     c.expect("large-packets", "from m1 to m2")
@@ -48,7 +48,7 @@ def large_packets_are_lost(c: Cluster) -> None:
 
 
 @fault
-def large_packets_miss_one_member(c: Cluster) -> None:
+def large_packets_miss_one_member(c: DiagnosedCluster) -> None:
     """Its reads get their index, and then wait for an entry that never arrives."""
     c.filter(tracked=3)
     c.start()
@@ -63,7 +63,7 @@ def large_packets_miss_one_member(c: Cluster) -> None:
 
 
 @fault
-def etcd_commits_nothing(c: Cluster) -> None:
+def etcd_commits_nothing(c: DiagnosedCluster) -> None:
     def last_index() -> int:
         return max(each["Status"]["raftIndex"] for each in json.loads(c.ctl("endpoint", "status", "-w", "json")))
 
@@ -80,7 +80,7 @@ def etcd_commits_nothing(c: Cluster) -> None:
 
 
 @fault
-def etcd_has_different_revisions(c: Cluster) -> None:
+def etcd_has_different_revisions(c: DiagnosedCluster) -> None:
     c.start(size=1, programs=c.reference)
     for name in ("old", "new"):
         put(c)
@@ -90,9 +90,7 @@ def etcd_has_different_revisions(c: Cluster) -> None:
         for member in list(c.servers):
             c.servers[member].wipe()
         for member, file in enumerate(files, 1):
-            place = [f"--initial-cluster={c.initial_cluster([1, 2, 3])}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-            target = [f"--name=m{member}", f"--data-dir={c.folder}/m{member}", "--bump-revision=0"]
-            output(c.attempt("etcdutl", "snapshot", "restore", f"{c.folder}/{file}.db", *target, *place))
+            c.etcdutl("snapshot", "restore", f"{file}.db", *c.identity(member, [1, 2, 3]), "--bump-revision=0")
             c.launch(member, programs=c.reference)
 
     restore("old", "new", "new")
@@ -101,10 +99,10 @@ def etcd_has_different_revisions(c: Cluster) -> None:
 
 
 @fault
-def etcd_has_different_keys_at_one_revision(c: Cluster) -> None:
+def etcd_has_different_keys_at_one_revision(c: DiagnosedCluster) -> None:
     c.start(programs=c.reference)
     put(c, "k", "the right value")
-    eventually("m3 has it", lambda: c.call("kv/range", 3, key=encoded("k")).get("kvs"))
+    eventually("m3 has it", lambda: c.call(3, "kv/range", key=encoded("k")).get("kvs"))
     c.servers[3].stop()
     file = c.folder / "m3/member/snap/db"
     for old, new in (b"the right value", b"the wrong value"), (b"the wrong value", b"the right value"):
@@ -116,7 +114,7 @@ def etcd_has_different_keys_at_one_revision(c: Cluster) -> None:
 
 
 @fault
-def large_packets_are_lost_at_a_client_port(c: Cluster) -> None:
+def large_packets_are_lost_at_a_client_port(c: DiagnosedCluster) -> None:
     c.start()
     c.filter(f"to-port={c.port(3)} large")
     c.without_console = {1, 2, 3}
@@ -125,7 +123,7 @@ def large_packets_are_lost_at_a_client_port(c: Cluster) -> None:
 
 
 @fault
-def learner_with_a_hanging_disk_is_not_promoted(c: Cluster) -> None:
+def learner_with_a_hanging_disk_is_not_promoted(c: DiagnosedCluster) -> None:
     c.start(size=1)
     millis = c.folder / "millis"
     c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}")
@@ -135,12 +133,12 @@ def learner_with_a_hanging_disk_is_not_promoted(c: Cluster) -> None:
     findings = c.doctor(1)
     check(promotion["commands"] and not any(each["commands"] for each in findings), findings)
     millis.unlink()
-    c.ctl("member", "remove", c.id_of(2))
+    c.ctl("member", "remove", c.listed_id(2))
     c.servers.pop(2).stop()
 
 
 @fault
-def commit_of_the_database_hangs(c: Cluster) -> None:
+def commit_of_the_database_hangs(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c, "--only /snap/db")
     millis.write_text("1000000")
     c.ctl("put", "needs", "a commit")
@@ -153,7 +151,7 @@ def commit_of_the_database_hangs(c: Cluster) -> None:
 
 
 @fault
-def client_url_leads_nowhere(c: Cluster) -> None:
+def client_url_leads_nowhere(c: DiagnosedCluster) -> None:
     c.start()
     c.restart(2, f"--advertise-client-urls=http://127.0.0.1:{c.port(2, 5)}")
     c.without_console = {1, 2, 3}
@@ -162,7 +160,7 @@ def client_url_leads_nowhere(c: Cluster) -> None:
 
 
 @fault
-def volumes_are_swapped(c: Cluster) -> None:
+def volumes_are_swapped(c: DiagnosedCluster) -> None:
     def swap() -> None:
         for member in (2, 3):
             c.servers[member].stop()
@@ -185,15 +183,13 @@ def volumes_are_swapped(c: Cluster) -> None:
 
 
 @fault
-def token_keys_differ(c: Cluster) -> None:
+def token_keys_differ(c: DiagnosedCluster) -> None:
     flags = {}
     for name in ("common", "other"):
         (c.folder / name).write_text(name)
         flags[name] = f"--auth-token=jwt,sign-method=HS256,priv-key={c.folder}/{name}"
     c.start(flags["common"], "--bcrypt-cost=4")
-    for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
-        c.ctl(*words)
-    c.ctl_flags = ["--user=root:pw"]
+    c.ctl_flags = [c.enable_auth()]
     c.restart(3, flags["other"])
     c.without_console = {1, 2, 3}
     c.expect("token-refused", "m3 refuses the tokens of m1, m2", in_metric=False)
@@ -202,7 +198,7 @@ def token_keys_differ(c: Cluster) -> None:
 
 
 @fault
-def voters_are_missing(c: Cluster) -> None:
+def voters_are_missing(c: DiagnosedCluster) -> None:
     c.start("--autopilot", size=1)
     c.ctl("autopilot", "set-size", "3")
     c.expect("too-few-voters", "1 voter of 3")
@@ -212,14 +208,14 @@ def voters_are_missing(c: Cluster) -> None:
     c.launch(2, "--autopilot", "--initial-cluster-state=existing", size=2).ready()
 
 
-def leader_of(c: Cluster, member: int) -> int:
-    return int(c.call("maintenance/status", member).get("leader", 0))
+def leader_of(c: DiagnosedCluster, member: int) -> int:
+    return int(c.status(member).get("leader", 0))
 
 
 @fault
-def leaders_keep_failing(c: Cluster) -> None:
+def leaders_keep_failing(c: DiagnosedCluster) -> None:
     c.start()
-    numbers = {int(c.id_of(member), 16): member for member in c.servers}
+    numbers = {int(c.listed_id(member), 16): member for member in c.servers}
     for _ in range(3):
         old = eventually("a leader", lambda: leader_of(c, 1))
         witness = numbers[old] % 3 + 1
@@ -233,11 +229,11 @@ def leaders_keep_failing(c: Cluster) -> None:
 
 
 @fault
-def clean_restarts_and_handovers_are_no_findings(c: Cluster) -> None:
+def clean_restarts_and_handovers_are_no_findings(c: DiagnosedCluster) -> None:
     c.start()
     for member in (1, 2, 3):
         c.restart(member)
-        eventually("a hand-over", lambda: c.ctl("move-leader", c.id_of(member), at=c.servers), tolerated=(Failed,))
+        c.move_leader(member)
         c.expect_nothing()
         time.sleep(1.5)
     # A busy test machine may really pause a member.
@@ -246,7 +242,7 @@ def clean_restarts_and_handovers_are_no_findings(c: Cluster) -> None:
 
 
 @fault
-def member_pauses(c: Cluster) -> None:
+def member_pauses(c: DiagnosedCluster) -> None:
     c.start()
     c.servers[3].freeze()
     time.sleep(6)
@@ -258,7 +254,7 @@ def member_pauses(c: Cluster) -> None:
 
 
 @fault
-def one_sync_takes_seconds(c: Cluster) -> None:
+def one_sync_takes_seconds(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c)
     millis.write_text("1000000")
     put(c)
@@ -269,32 +265,23 @@ def one_sync_takes_seconds(c: Cluster) -> None:
 
 
 @fault
-def certificate_is_renewed_without_its_key(c: Cluster) -> None:
-    own = certify(c, "own", 400)
+def certificate_is_renewed_without_its_key(c: DiagnosedCluster) -> None:
+    own = c.certify("own")
     c.start(f"--peer-cert-file={own}", f"--peer-key-file={c.folder}/own.key", size=1)
-    certify(c, "own", 2)
-    c.servers[1].stop()
-    c.servers[1].start()
-    c.servers[1].ready()
-    shutil.copy(certify(c, "new", 400), own)
+    c.certify("own", 2)
+    c.servers[1].restart().ready()
+    shutil.copy(c.certify("new"), own)
     c.expect("certificate", "private key does not match")
     c.expect("certificate", "own.crt ends in 47 hours")
     shutil.copy(c.folder / "new.key", c.folder / "own.key")
 
 
-def issue(c: Cluster, name: str, authority: str, address: str = "127.0.0.1") -> None:
-    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{c.folder}/{name}.key"]
-    signer = ["-CA", f"{c.folder}/{authority}.crt", "-CAkey", f"{c.folder}/{authority}.key"]
-    content = ["-subj", f"/CN={name}", "-days", "400", "-addext", f"subjectAltName=IP:{address}"]
-    subprocess.run(["openssl", "req", "-x509", *key, *signer, *content, "-out", f"{c.folder}/{name}.crt"], check=True, capture_output=True)
-
-
 @fault
-def peer_certificates_are_refused(c: Cluster) -> None:
+def peer_certificates_are_refused(c: DiagnosedCluster) -> None:
     for authority in ("ca", "foreign"):
-        certify(c, authority, 400)
+        c.certify(authority)
     for member in (1, 2, 3):
-        issue(c, f"p{member}", "ca")
+        c.certify(f"p{member}", issuer="ca", address="127.0.0.1")
         shutil.copy(c.folder / "ca.crt", c.folder / f"trusted{member}.crt")
         c.peer_urls[member] = f"https://127.0.0.1:{c.port(member, 1)}"
     for member in (1, 2, 3):
@@ -310,12 +297,12 @@ def peer_certificates_are_refused(c: Cluster) -> None:
         check(len(findings) == 1 and not findings[0]["commands"], findings)
 
     for authority, address in ("foreign", "127.0.0.1"), ("ca", "127.0.0.9"):
-        issue(c, "p3", authority, address)
+        c.certify("p3", issuer=authority, address=address)
         # For a wrong address, the others close the connection and tell m3 no reason.
         c.without_console = {3} if authority == "ca" else set()
         expect_only("The peer certificate of m3 is refused by m1, m2")
         check("connections that are open already" in c.ctl("member", "can-stop", "m3", status=1), "m3 may stop")
-        issue(c, "p3", "ca")
+        c.certify("p3", issuer="ca", address="127.0.0.1")
         c.without_console = set()
         c.expect_nothing()
     shutil.copy(c.folder / "foreign.crt", c.folder / "trusted3.crt")
@@ -324,7 +311,7 @@ def peer_certificates_are_refused(c: Cluster) -> None:
 
 
 @fault
-def configuration_names_a_certificate_that_the_others_refuse(c: Cluster) -> None:
+def configuration_names_a_certificate_that_the_others_refuse(c: DiagnosedCluster) -> None:
     def files(name: str) -> dict[str, str]:
         return {"cert-file": f"{c.folder}/{name}.crt", "key-file": f"{c.folder}/{name}.key", "trusted-ca-file": f"{c.folder}/ca.crt"}
 
@@ -332,9 +319,9 @@ def configuration_names_a_certificate_that_the_others_refuse(c: Cluster) -> None
         file.write_text(json.dumps(settings | {"peer-transport-security": files(name)}))
 
     for authority in ("ca", "foreign"):
-        certify(c, authority, 400)
+        c.certify(authority)
     for name, authority in ("old", "ca"), ("renewed", "ca"), ("untrusted", "foreign"):
-        issue(c, name, authority)
+        c.certify(name, issuer=authority, address="127.0.0.1")
     c.peer_urls = {member: f"https://127.0.0.1:{c.port(member, 1)}" for member in (1, 2, 3)}
     file = c.folder / "etcd.yaml"
     settings: dict[str, object] = {"name": "m1", "data-dir": f"{c.folder}/m1", "initial-cluster": c.initial_cluster([1, 2, 3])}
@@ -353,7 +340,7 @@ def configuration_names_a_certificate_that_the_others_refuse(c: Cluster) -> None
 
 
 @fault
-def inodes_run_out(c: Cluster) -> None:
+def inodes_run_out(c: DiagnosedCluster) -> None:
     c.start(size=1, before={1: f"mkdir -p {c.folder}/m1; mount -t tmpfs -o size=1G,nr_inodes=100,mode=700 none {c.folder}/m1"})
     others = Path(f"/proc/{c.servers[1].process.pid}/root{c.folder}/m1/others")
     others.mkdir()
@@ -366,7 +353,7 @@ def inodes_run_out(c: Cluster) -> None:
 
 
 @fault
-def credentials_of_the_archive_vanish(c: Cluster) -> None:
+def credentials_of_the_archive_vanish(c: DiagnosedCluster) -> None:
     file = c.folder / "credentials"
     file.write_text("[default]\naws_access_key_id=a\naws_secret_access_key=b\n")
     store = f"--archive-to=s3://bucket/etcd?endpoint=http://127.0.0.1:{c.port(1, 5)}"
@@ -379,7 +366,7 @@ def credentials_of_the_archive_vanish(c: Cluster) -> None:
 
 
 @fault
-def configuration_and_log_folder_spoil(c: Cluster) -> None:
+def configuration_and_log_folder_spoil(c: DiagnosedCluster) -> None:
     logs, file = c.folder / "logs", c.folder / "etcd.yaml"
     logs.mkdir()
     settings: dict[str, object] = {"name": "m1", "data-dir": "m1", "log-outputs": ["stderr", f"{logs}/m1"]}
@@ -393,7 +380,7 @@ def configuration_and_log_folder_spoil(c: Cluster) -> None:
     retry("m2 is added", lambda: c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}"))
     file.write_text(json.dumps(settings | {"force-new-cluster": True}))
     check("--force-new-cluster" in c.ctl("member", "ready", status=1), "m1 may be restarted")
-    c.ctl("member", "remove", c.id_of(2))
+    c.ctl("member", "remove", c.listed_id(2))
     file.write_text("name: [")
     c.expect("file-unusable", "--config-file: a start would refuse its content")
     for edit in {"data-dir": "elsewhere"}, {"client-transport-security": {"trusted-ca-file": "elsewhere"}}:
@@ -402,7 +389,7 @@ def configuration_and_log_folder_spoil(c: Cluster) -> None:
     broken = c.folder / "broken"
     broken.write_text("rules: [\n\n]]")
     edits: list[dict[str, object]] = [
-        {"client-transport-security": {"cert-file": str(certify(c, "one", 9)), "key-file": str(broken)}},
+        {"client-transport-security": {"cert-file": str(c.certify("one", 9)), "key-file": str(broken)}},
         {"audit-log": f"{logs}/audit", "audit-policy": str(broken)},
         {"root-password-file": str(broken), "enable-auth": True},
     ]
@@ -417,9 +404,9 @@ def configuration_and_log_folder_spoil(c: Cluster) -> None:
 
 
 @fault
-def certificate_ends_while_its_successor_waits_for_a_start(c: Cluster) -> None:
+def certificate_ends_while_its_successor_waits_for_a_start(c: DiagnosedCluster) -> None:
     def configure(name: str, days: int) -> None:
-        tls = {"cert-file": str(certify(c, name, days)), "key-file": f"{c.folder}/{name}.key"}
+        tls = {"cert-file": str(c.certify(name, days)), "key-file": f"{c.folder}/{name}.key"}
         file.write_text(json.dumps(settings | {"client-transport-security": tls}))
 
     file = c.folder / "etcd.yaml"
@@ -431,12 +418,11 @@ def certificate_ends_while_its_successor_waits_for_a_start(c: Cluster) -> None:
     c.without_console = {1}
     configure("new", 400)
     c.expect("certificate", "old.crt ends in 4 days")
-    c.servers[1].stop()
-    c.servers[1].start()
+    c.servers[1].restart()
 
 
 @fault
-def flags_of_an_emergency_stay(c: Cluster) -> None:
+def flags_of_an_emergency_stay(c: DiagnosedCluster) -> None:
     c.start(size=1)
     c.servers[1].stop()
     c.launch(1, "--force-new-cluster", "--unsafe-no-fsync", size=1).ready()
@@ -444,13 +430,13 @@ def flags_of_an_emergency_stay(c: Cluster) -> None:
     retry("m2 is added", lambda: c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}"))
     c.expect("force-new-cluster", "m1", in_metric=False)
     c.servers[1].await_line("--force-new-cluster is still set")
-    c.ctl("member", "remove", c.id_of(2))
+    c.ctl("member", "remove", c.listed_id(2))
     c.servers[1].stop()
     c.launch(1, size=1).ready()
 
 
 @fault
-def etcd_has_stored_an_empty_password(c: Cluster) -> None:
+def etcd_has_stored_an_empty_password(c: DiagnosedCluster) -> None:
     def post(call: str) -> str:
         return fetch(f"{c.servers[1].client}/v3/auth/{call}", {"name": "ann"})
 
@@ -467,7 +453,7 @@ def etcd_has_stored_an_empty_password(c: Cluster) -> None:
 
 
 @fault
-def password_for_joining_is_stale(c: Cluster) -> None:
+def password_for_joining_is_stale(c: DiagnosedCluster) -> None:
     file = c.folder / "password"
     file.write_text("old\n")
     joining = [f"--join={c.urls(1)}", "--cluster-size=1", "--enable-auth", f"--root-password-file={file}"]
@@ -482,9 +468,9 @@ def password_for_joining_is_stale(c: Cluster) -> None:
 
 
 @fault
-def clients_get_into_the_peer_port(c: Cluster) -> None:
+def clients_get_into_the_peer_port(c: DiagnosedCluster) -> None:
     def issue(name: str, issuer: str) -> Path:
-        return certify(c, name, 400, "-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key", "-addext", "subjectAltName=IP:127.0.0.1")
+        return c.certify(name, issuer=issuer, address="127.0.0.1")
 
     def restart(*flags: str) -> None:
         if c.servers:
@@ -492,10 +478,11 @@ def clients_get_into_the_peer_port(c: Cluster) -> None:
         files = ["--cert-file=root.crt", "--key-file=root.key", "--trusted-ca-file=clients.crt", "--client-cert-auth"]
         c.add(1, c.ours / "etcd", *files, "--peer-cert-file=peer.crt", "--peer-key-file=peer.key", *flags, among=[1]).ready()
 
-    company = certify(c, "company", 400).read_text()
+    company = c.certify("company").read_text()
     clients, members = (issue(name, "company").read_text() for name in ("clients", "members"))
     issue("peer", "members")
-    c.scheme, c.without_console = "https", {1}
+    c.client_scheme = c.peer_scheme = "https"
+    c.without_console = {1}
     c.ctl_flags = [f"--cacert={c.folder}/clients.crt", f"--cert={issue('root', 'clients')}", f"--key={c.folder}/root.key"]
     trusted = c.folder / "trusted.crt"
     trusted.write_text(members + clients)

@@ -10,17 +10,17 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from cluster import Cluster
-from faults import certify, fault, on_slow_disk, put, repeating
+from diagnosed import DiagnosedCluster
+from faults import fault, on_slow_disk, put, repeating
 from harness import check, cpu_seconds, encoded, eventually, retry, stat_fields
 
 
-def run(stack: ExitStack, c: Cluster, *words: str) -> None:
+def run(stack: ExitStack, c: DiagnosedCluster, *words: str) -> None:
     process = stack.enter_context(subprocess.Popen([c.ours / "etcdctl", f"--endpoints={c.urls(1)}", *words], stdout=subprocess.DEVNULL))
     stack.callback(process.kill)
 
 
-def watch_until_cut(c: Cluster) -> None:
+def watch_until_cut(c: DiagnosedCluster) -> None:
     body = json.dumps({"create_request": {"key": encoded("quiet")}})
     with socket.create_connection(("127.0.0.1", c.port(1))) as connection:
         connection.sendall(f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
@@ -30,7 +30,7 @@ def watch_until_cut(c: Cluster) -> None:
 
 
 @fault
-def clients_are_refused_or_miss_events(c: Cluster) -> None:
+def clients_are_refused_or_miss_events(c: DiagnosedCluster) -> None:
     c.start("--max-request-bytes=1000", size=1)
     with ExitStack() as stack:
         stack.enter_context(repeating(partial(put, c, "k", "v" * 2000), 0.3))
@@ -43,7 +43,7 @@ def clients_are_refused_or_miss_events(c: Cluster) -> None:
 
 
 @fault
-def lock_is_never_released(c: Cluster) -> None:
+def lock_is_never_released(c: DiagnosedCluster) -> None:
     c.start(size=1)
     with ExitStack() as stack:
         for _ in range(6):
@@ -53,10 +53,10 @@ def lock_is_never_released(c: Cluster) -> None:
 
 
 @fault
-def most_keys_are_deleted(c: Cluster) -> None:
+def most_keys_are_deleted(c: DiagnosedCluster) -> None:
     c.start(size=1)
     for batch in range(10):
-        c.call("kv/txn", success=[{"request_put": {"key": encoded(f"/routes/{batch}/{key}")}} for key in range(120)])
+        c.call(1, "kv/txn", success=[{"request_put": {"key": encoded(f"/routes/{batch}/{key}")}} for key in range(120)])
     # Members count their keys once a second.
     time.sleep(3)
     c.ctl("del", "--prefix", "/routes/")
@@ -65,37 +65,35 @@ def most_keys_are_deleted(c: Cluster) -> None:
 
 
 @fault
-def liveness_probe_keeps_failing(c: Cluster) -> None:
+def liveness_probe_keeps_failing(c: DiagnosedCluster) -> None:
     c.start(size=1)
     for _ in range(6):
-        c.servers[1].stop()
-        c.servers[1].start()
-        c.servers[1].ready()
+        c.servers[1].restart().ready()
     c.expect("restart-loop", "m1")
 
 
 @fault
-def member_starts_as_a_new_cluster(c: Cluster) -> None:
+def member_starts_as_a_new_cluster(c: DiagnosedCluster) -> None:
     c.start()
     c.servers[3].wipe()
     c.add(3, c.ours / "etcd", among=[3]).ready()
     done = eventually("doctor examines both", lambda: c.attempt(*c.command("doctor", at=[1, 2, 3])).stdout)
     check("CRITICAL: There are two clusters at the addresses of one" in done, done)
     c.servers[3].wipe()
-    retry("m3 is removed", lambda: c.ctl("member", "remove", c.id_of(3)))
+    retry("m3 is removed", lambda: c.ctl("member", "remove", c.listed_id(3)))
     retry("m3 is added", lambda: c.ctl("member", "add", "m3", f"--peer-urls={c.peer_url(3)}"))
     c.launch(3, "--initial-cluster-state=existing").ready()
 
 
 @fault
-def client_certificate_is_refused(c: Cluster) -> None:
-    own = certify(c, "own", 400)
+def client_certificate_is_refused(c: DiagnosedCluster) -> None:
+    own = c.certify("own")
     listeners = f"--listen-client-urls={c.urls(1)},https://127.0.0.1:{c.port(1, 5)}"
     c.start(listeners, f"--cert-file={own}", f"--key-file={c.folder}/own.key", f"--trusted-ca-file={own}", size=1)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    context.load_cert_chain(certify(c, "application", 400), c.folder / "application.key")
+    context.load_cert_chain(c.certify("application"), c.folder / "application.key")
 
     def connect() -> None:
         with context.wrap_socket(socket.create_connection(("127.0.0.1", c.port(1, 5)), 5)) as connection:
@@ -106,13 +104,13 @@ def client_certificate_is_refused(c: Cluster) -> None:
 
 
 @fault
-def renewals_do_not_reach_the_leader(c: Cluster) -> None:
+def renewals_do_not_reach_the_leader(c: DiagnosedCluster) -> None:
     c.start()
-    lease = c.call("lease/grant", TTL=600)["ID"]
+    lease = c.call(1, "lease/grant", TTL=600)["ID"]
     # Otherwise m2 would take over.
     c.ctl("autopilot", "pause")
     c.block((3, 1))
-    with repeating(lambda: c.call("lease/keepalive", 3, ID=lease)):
+    with repeating(lambda: c.call(3, "lease/keepalive", ID=lease)):
         findings = c.expect_symptom("Renewals of leases fail at m3")
         c.unblock()
     c.ctl("autopilot", "resume")
@@ -125,7 +123,7 @@ def wants_cpu(pid: int) -> bool:
 
 
 @fault
-def leader_lacks_cpu_time(c: Cluster) -> None:
+def leader_lacks_cpu_time(c: DiagnosedCluster) -> None:
     quota_secs = 0.04
 
     def starve() -> None:
@@ -147,18 +145,16 @@ def leader_lacks_cpu_time(c: Cluster) -> None:
     with ExitStack() as stack:
         stack.enter_context(repeating(starve, 0))
         for _ in range(3):
-            stack.enter_context(repeating(lambda: c.call("kv/put", 2, key=encoded("k")), 0.1))
+            stack.enter_context(repeating(lambda: c.call(2, "kv/put", key=encoded("k")), 0.1))
         c.expect_symptom("Calls of clients take long at m2", asked=2)
     c.ctl("autopilot", "resume")
 
 
 @fault
-def logins_wait_for_the_disk(c: Cluster) -> None:
+def logins_wait_for_the_disk(c: DiagnosedCluster) -> None:
     millis = c.folder / "millis"
     c.start(size=1, before={1: on_slow_disk(c)})
-    for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
-        c.ctl(*words)
-    c.ctl_flags = ["--user=root:pw", "--dial-timeout=1s"]
+    c.ctl_flags = [c.enable_auth(), "--dial-timeout=1s"]
     c.without_console = {1}
     millis.write_text("1200")
     c.expect("disk-slow", "m1", in_metric=False)

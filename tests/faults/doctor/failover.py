@@ -3,29 +3,29 @@
 import json
 import socket
 
-from cluster import Cluster
+from diagnosed import DiagnosedCluster
 from faults import fault, put, repeating, with_slow_disk
-from harness import check, encoded, eventually, output
+from harness import check, encoded, eventually
 
 
-def leader(c: Cluster, member: int) -> str:
-    return f"{int(c.call('maintenance/status', member).get('leader', 0)):x}"
+def leader(c: DiagnosedCluster, member: int) -> str:
+    return f"{int(c.status(member).get('leader', 0)):x}"
 
 
 @fault
-def leadership_moves_around_a_broken_link(c: Cluster) -> None:
+def leadership_moves_around_a_broken_link(c: DiagnosedCluster) -> None:
     c.start()
-    lease, second = c.call("lease/grant", TTL=600)["ID"], c.id_of(2)
+    lease, second = c.call(1, "lease/grant", TTL=600)["ID"], c.listed_id(2)
     c.block((3, 1))
     eventually("m2 leads", lambda: leader(c, 3) == second)
     put(c)
-    check(c.call("lease/keepalive", 3, ID=lease)["result"]["TTL"] == "600", "the renewal at m3 fails")
+    check(c.call(3, "lease/keepalive", ID=lease)["result"]["TTL"] == "600", "the renewal at m3 fails")
     c.expect("link-broken", "m3 cannot connect to m1")
     c.unblock()
 
 
 @fault
-def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
+def watch_that_requires_a_leader_leaves_a_hanging_disk(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c)
     body = json.dumps({"create_request": {"key": encoded("quiet")}})
     head = f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nGrpc-Metadata-Hasleader: true\r\nContent-Length: {len(body)}\r\n\r\n"
@@ -35,8 +35,8 @@ def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
         millis.write_text("1000000")
         with repeating(lambda: put(c), 1):
             check(any("no leader" in line for line in lines), "the watch ends without its reason")
-    c.call("kv/range", 3, key=encoded("k"), serializable=True)
+    c.call(3, "kv/range", key=encoded("k"), serializable=True)
     saved = c.attempt(*c.command("snapshot", "save", f"{c.folder}/left-behind.db", at=[3]))
     check(saved.returncode == 1 and "may be old" in saved.stderr, saved.stderr)
-    output(c.attempt("etcdutl", "snapshot", "restore", f"{c.folder}/left-behind.db", f"--data-dir={c.folder}/restored"))
+    c.etcdutl("snapshot", "restore", "left-behind.db", "--data-dir=restored")
     millis.unlink()

@@ -15,10 +15,11 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from cluster import Cluster, Finding
-from harness import Failed, check, compile_fault_tool, encoded, eventually, fetch
+from cluster import Finding
+from diagnosed import DiagnosedCluster
+from harness import Failed, check, compile_fault_tool, encoded, eventually
 
-Fault = Callable[[Cluster], None]
+Fault = Callable[[DiagnosedCluster], None]
 FAULTS: list[Fault] = []
 QUOTA = "--quota-backend-bytes=16000000"
 VALUE = "v" * 250_000
@@ -48,15 +49,15 @@ def repeating(action: Callable[[], object], pause_secs: float = 0.05) -> Iterato
         thread.join()
 
 
-def put(c: Cluster, key: str = "k", value: str = "v") -> None:
-    c.call("kv/put", key=encoded(key), value=encoded(value))
+def put(c: DiagnosedCluster, key: str = "k", value: str = "v") -> None:
+    c.call(1, "kv/put", key=encoded(key), value=encoded(value))
 
 
-def file_bytes(c: Cluster) -> int:
-    return int(c.call("maintenance/status")["dbSize"])
+def file_bytes(c: DiagnosedCluster) -> int:
+    return int(c.status(1)["dbSize"])
 
 
-def fill(c: Cluster, key: Callable[[int], str], megabytes: int) -> None:
+def fill(c: DiagnosedCluster, key: Callable[[int], str], megabytes: int) -> None:
     """Writes this much, or stops at the quota. Only what is in the file counts for that, so the values don't run far ahead of it.
 
     The amount is counted here, because the size of a file lags behind the writes and differs between the members.
@@ -67,26 +68,19 @@ def fill(c: Cluster, key: Callable[[int], str], megabytes: int) -> None:
             eventually("the file grows", partial(lambda least: file_bytes(c) > least, (number - 3) * len(VALUE)))
 
 
-def on_slow_disk(c: Cluster, options: str = "") -> str:
+def on_slow_disk(c: DiagnosedCluster, options: str = "") -> str:
     """A value for `before`. The member's syncs then pause for the milliseconds in the cluster's file `millis`."""
     return f"wrapper='{compile_fault_tool('slow-disk', c.folder)} {c.folder}/millis {options}'"
 
 
-def with_slow_disk(c: Cluster, options: str = "") -> Path:
+def with_slow_disk(c: DiagnosedCluster, options: str = "") -> Path:
     """Starts the cluster. The result is the file for the milliseconds that the syncs of m3 pause."""
     c.start(before={3: on_slow_disk(c, options)})
     return c.folder / "millis"
 
 
-def certify(c: Cluster, name: str, days: int, *options: str) -> Path:
-    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{c.folder}/{name}.key"]
-    words = ["openssl", "req", "-x509", *key, "-out", f"{c.folder}/{name}.crt", "-subj", f"/CN={name}", "-days", str(days)]
-    subprocess.run([*words, *options], cwd=c.folder, check=True, capture_output=True)
-    return c.folder / f"{name}.crt"
-
-
 @fault
-def follower_killed(c: Cluster) -> None:
+def follower_killed(c: DiagnosedCluster) -> None:
     c.start()
     c.kill(3)
     c.expect("member-unreachable", "m3 cannot be reached")
@@ -95,7 +89,7 @@ def follower_killed(c: Cluster) -> None:
 
 
 @fault
-def leader_killed(c: Cluster) -> None:
+def leader_killed(c: DiagnosedCluster) -> None:
     c.start()
     c.kill(1)
     c.expect("member-unreachable", "m1 cannot be reached", asked=2)
@@ -103,7 +97,7 @@ def leader_killed(c: Cluster) -> None:
 
 
 @fault
-def member_frozen(c: Cluster) -> None:
+def member_frozen(c: DiagnosedCluster) -> None:
     c.start()
     c.servers[2].freeze()
     c.without_console.add(2)
@@ -112,13 +106,13 @@ def member_frozen(c: Cluster) -> None:
     c.without_console.clear()
 
 
-def remove_as_advised(c: Cluster, finding: Finding) -> None:
+def remove_as_advised(c: DiagnosedCluster, finding: Finding) -> None:
     """The removal is in the text, so that nobody pastes it together with the check."""
     c.ctl(*finding["remedy"].split("`")[1].split()[1:])
 
 
 @fault
-def member_lost_for_good(c: Cluster) -> None:
+def member_lost_for_good(c: DiagnosedCluster) -> None:
     c.start()
     c.kill(3)
     shutil.rmtree(c.servers[3].dir)
@@ -134,7 +128,7 @@ def member_lost_for_good(c: Cluster) -> None:
 
 
 @fault
-def member_added_by_mistake(c: Cluster) -> None:
+def member_added_by_mistake(c: DiagnosedCluster) -> None:
     c.start()
     eventually("the addition", lambda: c.ctl("member", "add", "m4", f"--peer-urls={c.peer_url(4)}"), tolerated=(Failed,))
     finding = c.expect("member-not-started")
@@ -144,7 +138,7 @@ def member_added_by_mistake(c: Cluster) -> None:
 
 
 @fault
-def member_replaced_by_another_cluster(c: Cluster) -> None:
+def member_replaced_by_another_cluster(c: DiagnosedCluster) -> None:
     c.start()
     c.kill(3)
     c.launch(3, f"--data-dir={c.folder}/other", f"--initial-cluster=m3={c.peer_url(3)}").ready()
@@ -154,7 +148,7 @@ def member_replaced_by_another_cluster(c: Cluster) -> None:
 
 
 @fault
-def majority_killed(c: Cluster) -> None:
+def majority_killed(c: DiagnosedCluster) -> None:
     c.start()
     for member in (2, 3):
         c.kill(member)
@@ -165,11 +159,9 @@ def majority_killed(c: Cluster) -> None:
 
 
 @fault
-def majority_killed_with_users(c: Cluster) -> None:
+def majority_killed_with_users(c: DiagnosedCluster) -> None:
     c.start()
-    for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
-        c.ctl(*words)
-    c.ctl_flags = ["--user=root:pw"]
+    c.ctl_flags = [c.enable_auth()]
     c.without_console = {1, 2, 3}
     for member in (2, 3):
         c.kill(member)
@@ -179,7 +171,7 @@ def majority_killed_with_users(c: Cluster) -> None:
 
 
 @fault
-def follower_cut_off(c: Cluster) -> None:
+def follower_cut_off(c: DiagnosedCluster) -> None:
     c.start()
     c.block((2, 1), (2, 3), (1, 2), (3, 2))
     c.expect("member-cut-off", "m2 is cut off", in_metric=False)
@@ -187,7 +179,7 @@ def follower_cut_off(c: Cluster) -> None:
 
 
 @fault
-def leader_cut_off(c: Cluster) -> None:
+def leader_cut_off(c: DiagnosedCluster) -> None:
     c.start()
     c.block((1, 2), (1, 3), (2, 1), (3, 1))
     c.expect("member-cut-off", "m1 is cut off", in_metric=False)
@@ -195,7 +187,7 @@ def leader_cut_off(c: Cluster) -> None:
 
 
 @fault
-def all_cut_off(c: Cluster) -> None:
+def all_cut_off(c: DiagnosedCluster) -> None:
     c.start()
     c.block(*((source, target) for source in c.servers for target in c.servers if source != target))
     c.expect("no-leader", "3 of 3")
@@ -203,7 +195,7 @@ def all_cut_off(c: Cluster) -> None:
 
 
 @fault
-def link_works_one_way(c: Cluster) -> None:
+def link_works_one_way(c: DiagnosedCluster) -> None:
     c.start()
     c.block((3, 2))
     c.expect("link-broken", "m3 cannot connect to m2")
@@ -217,7 +209,7 @@ def link_works_one_way(c: Cluster) -> None:
 class Relay:
     """Stands before the peer port of m3, which must not have started yet."""
 
-    def __init__(self, c: Cluster) -> None:
+    def __init__(self, c: DiagnosedCluster) -> None:
         self.delay_secs = 0.0
         # What happens to the large request with which members check their links.
         self.large_request: Literal["passes", "vanishes", "closes the connection"] = "passes"
@@ -251,7 +243,7 @@ class Relay:
 
 
 @fault
-def link_slow(c: Cluster) -> None:
+def link_slow(c: DiagnosedCluster) -> None:
     relay = Relay(c)
     c.start()
     relay.delay_secs = 0.075
@@ -260,7 +252,7 @@ def link_slow(c: Cluster) -> None:
 
 
 @fault
-def slow_link_loses_large_packets(c: Cluster) -> None:
+def slow_link_loses_large_packets(c: DiagnosedCluster) -> None:
     def kinds() -> set[str]:
         return {finding["kind"] for finding in c.doctor(1) if not finding["past"]}
 
@@ -274,7 +266,7 @@ def slow_link_loses_large_packets(c: Cluster) -> None:
 
 
 @fault
-def large_packets_close_the_connection(c: Cluster) -> None:
+def large_packets_close_the_connection(c: DiagnosedCluster) -> None:
     relay = Relay(c)
     c.start()
     relay.large_request = "closes the connection"
@@ -283,7 +275,7 @@ def large_packets_close_the_connection(c: Cluster) -> None:
 
 
 @fault
-def firewall_cuts_only_the_largest_writes(c: Cluster) -> None:
+def firewall_cuts_only_the_largest_writes(c: DiagnosedCluster) -> None:
     relay = Relay(c)
     c.start()
     c.ctl("member", "can-stop", "m2", "--wait=1m")
@@ -295,7 +287,7 @@ def firewall_cuts_only_the_largest_writes(c: Cluster) -> None:
 
 
 @fault
-def archive_directory_is_not_shared(c: Cluster) -> None:
+def archive_directory_is_not_shared(c: DiagnosedCluster) -> None:
     def has_failing_status(member: int) -> bool:
         return "don't share" in c.attempt(*c.command("archive", "status", at=[member])).stderr
 
@@ -310,7 +302,7 @@ def archive_directory_is_not_shared(c: Cluster) -> None:
 
 
 @fault
-def member_behind(c: Cluster) -> None:
+def member_behind(c: DiagnosedCluster) -> None:
     c.start(before={3: f"export GOFAIL_HTTP=127.0.0.1:{c.port(3, 5)}"})
     point = f"http://127.0.0.1:{c.port(3, 5)}/beforeWritebackBuf"
     subprocess.run(["curl", "-fs", "-XPUT", point, "-d", 'sleep("100s")'], check=True)
@@ -322,7 +314,7 @@ def member_behind(c: Cluster) -> None:
 
 
 @fault
-def disk_slow(c: Cluster) -> None:
+def disk_slow(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c)
     millis.write_text("200")
     with repeating(lambda: put(c)):
@@ -331,7 +323,7 @@ def disk_slow(c: Cluster) -> None:
 
 
 @fault
-def disk_hangs(c: Cluster) -> None:
+def disk_hangs(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c)
     millis.write_text("1000000")
     check("m3: " in c.ctl("member", "can-stop", "m2", status=1), "an idle disk that hangs counts as ready")
@@ -346,7 +338,7 @@ def disk_hangs(c: Cluster) -> None:
 
 
 @fault
-def disk_full(c: Cluster) -> None:
+def disk_full(c: DiagnosedCluster) -> None:
     c.start(before={2: f"mkdir -p {c.folder}/m2; mount -t tmpfs -o size=512M,mode=700 none {c.folder}/m2"})
     filler = Path(f"/proc/{c.servers[2].process.pid}/root{c.folder}/m2/other")
     with filler.open("w") as file:
@@ -356,7 +348,7 @@ def disk_full(c: Cluster) -> None:
 
 
 @fault
-def clock_wrong(c: Cluster) -> None:
+def clock_wrong(c: DiagnosedCluster) -> None:
     library, millis = compile_fault_tool("wrong-clock", c.folder, "-shared", "-fPIC"), c.folder / "millis"
     c.start(before={3: f"export LD_PRELOAD={library} WRONG_CLOCK_FILE={millis}"})
     millis.write_text("-30000")
@@ -365,7 +357,7 @@ def clock_wrong(c: Cluster) -> None:
 
 
 @fault
-def history_fills_the_database(c: Cluster) -> None:
+def history_fills_the_database(c: DiagnosedCluster) -> None:
     c.start(QUOTA)
     for number in range(4):
         put(c, f"/innocent/{number}", VALUE)
@@ -375,7 +367,7 @@ def history_fills_the_database(c: Cluster) -> None:
 
 
 @fault
-def keys_fill_the_database(c: Cluster) -> None:
+def keys_fill_the_database(c: DiagnosedCluster) -> None:
     c.start(QUOTA)
     fill(c, lambda number: f"/many/{number}", 32)
     c.follow(c.expect("no-space"))
@@ -385,7 +377,7 @@ def keys_fill_the_database(c: Cluster) -> None:
 
 
 @fault
-def database_nearly_full(c: Cluster) -> None:
+def database_nearly_full(c: DiagnosedCluster) -> None:
     c.start(QUOTA, "--auto-compaction-retention=1h")
     # This is just above the 80 % at which doctor warns, so that each member's free pages fit below the quota.
     fill(c, lambda _: "/hot/state", 13)
@@ -393,17 +385,17 @@ def database_nearly_full(c: Cluster) -> None:
 
 
 @fault
-def nobody_compacts(c: Cluster) -> None:
+def nobody_compacts(c: DiagnosedCluster) -> None:
     c.start(QUOTA)
     fill(c, lambda _: "/hot/state", 7)
     c.follow(c.expect("no-compaction", "under /hot/"))
 
 
 @fault
-def member_corrupt(c: Cluster) -> None:
+def member_corrupt(c: DiagnosedCluster) -> None:
     c.start()
-    eventually("a comparison", lambda: "quorate_data_equal_members 2" in fetch(f"{c.servers[3].client}/metrics"))
-    c.call("maintenance/alarm", action="ACTIVATE", memberID=int(c.id_of(3), 16), alarm="CORRUPT")
+    c.await_metric(3, "quorate_data_equal_members", 2)
+    c.call(1, "maintenance/alarm", action="ACTIVATE", memberID=int(c.listed_id(3), 16), alarm="CORRUPT")
     finding = c.expect("corrupt", "m3")
     if any("remove" in command for command in finding["commands"]):
         raise Failed(f"doctor advises to remove a member whose data equals that of all others: {finding}")
@@ -411,26 +403,26 @@ def member_corrupt(c: Cluster) -> None:
 
 
 @fault
-def certificate_ends(c: Cluster) -> None:
-    c.start(f"--cert-file={certify(c, 'own', 400)}", f"--key-file={c.folder}/own.key")
-    certify(c, "own", 5)
+def certificate_ends(c: DiagnosedCluster) -> None:
+    c.start(f"--cert-file={c.certify('own')}", f"--key-file={c.folder}/own.key")
+    c.certify("own", 5)
     c.expect("certificate", "own.crt ends in 4 days")
-    certify(c, "own", 400)
+    c.certify("own")
 
 
 @fault
-def authority_ends(c: Cluster) -> None:
-    own = [f"--peer-cert-file={certify(c, 'own', 400)}", f"--peer-key-file={c.folder}/own.key"]
-    bundle, lasting = c.folder / "bundle.crt", certify(c, "lasting", 400).read_text()
+def authority_ends(c: DiagnosedCluster) -> None:
+    own = [f"--peer-cert-file={c.certify('own')}", f"--peer-key-file={c.folder}/own.key"]
+    bundle, lasting = c.folder / "bundle.crt", c.certify("lasting").read_text()
     bundle.write_text(lasting)
     c.start(*own, f"--peer-trusted-ca-file={bundle}")
-    bundle.write_text(lasting + certify(c, "ending", 20).read_text())
+    bundle.write_text(lasting + c.certify("ending", 20).read_text())
     c.expect("certificate", '"ending"')
     bundle.write_text(lasting)
 
 
 @fault
-def settings_differ(c: Cluster) -> None:
+def settings_differ(c: DiagnosedCluster) -> None:
     c.start()
     c.restart(2, "--election-timeout=3000")
     c.expect("settings-differ", "1000 ms on m1, m3; 3000 ms on m2")
@@ -438,7 +430,7 @@ def settings_differ(c: Cluster) -> None:
 
 
 @fault
-def upgrade_unfinished(c: Cluster) -> None:
+def upgrade_unfinished(c: DiagnosedCluster) -> None:
     c.start(programs=c.reference)
     c.restart(1)
     c.expect("versions-differ", "3.6 on m2, m3")
@@ -447,7 +439,7 @@ def upgrade_unfinished(c: Cluster) -> None:
 
 
 @fault
-def etcd_loses_its_majority(c: Cluster) -> None:
+def etcd_loses_its_majority(c: DiagnosedCluster) -> None:
     c.start(programs=c.reference)
     for member, kind in (3, "member-unreachable"), (2, "no-leader"):
         c.kill(member)
@@ -457,7 +449,7 @@ def etcd_loses_its_majority(c: Cluster) -> None:
 
 
 @fault
-def etcd_is_full(c: Cluster) -> None:
+def etcd_is_full(c: DiagnosedCluster) -> None:
     c.start(QUOTA, programs=c.reference)
     fill(c, lambda _: "/hot/state", 32)
     c.follow(c.expect("no-space", in_metric=False))
@@ -465,7 +457,7 @@ def etcd_is_full(c: Cluster) -> None:
 
 
 @fault
-def archive_unwritable(c: Cluster) -> None:
+def archive_unwritable(c: DiagnosedCluster) -> None:
     share = c.folder / "share"
     c.start(f"--archive-to={share}/etcd")
     share.rename(c.folder / "away")
@@ -477,14 +469,14 @@ def archive_unwritable(c: Cluster) -> None:
 
 
 @fault
-def archive_loses_objects(c: Cluster) -> None:
+def archive_loses_objects(c: DiagnosedCluster) -> None:
     c.start(f"--archive-to={c.folder}/archive")
     shutil.rmtree(c.folder / "archive/parts")
     c.expect("archive-lost", secs=75)
 
 
 @fault
-def audit_log_unwritable(c: Cluster) -> None:
+def audit_log_unwritable(c: DiagnosedCluster) -> None:
     logs = c.folder / "logs"
     c.start(before={member: f"export ETCD_AUDIT_LOG={logs if member == 1 else c.folder}/audit{member}.log" for member in (1, 2, 3)})
     shutil.rmtree(logs)
@@ -496,7 +488,7 @@ def audit_log_unwritable(c: Cluster) -> None:
 
 
 @fault
-def caller_at_its_limit(c: Cluster) -> None:
+def caller_at_its_limit(c: DiagnosedCluster) -> None:
     c.start()
     put(c, "/quorate/limits/users/127.0.0.1", '{"writes_per_second": 1, "when_exceeded": "refuse"}')
     with repeating(lambda: put(c)):
@@ -504,7 +496,7 @@ def caller_at_its_limit(c: Cluster) -> None:
 
 
 @fault
-def prefix_at_its_quota(c: Cluster) -> None:
+def prefix_at_its_quota(c: DiagnosedCluster) -> None:
     c.start()
     c.ctl("limit", "set", "quota", "/team/", "--keys=1")
     put(c, "/team/1")
@@ -513,7 +505,7 @@ def prefix_at_its_quota(c: Cluster) -> None:
 
 
 @fault
-def service_fails(c: Cluster) -> None:
+def service_fails(c: DiagnosedCluster) -> None:
     c.start("--service-check-networks=none")
     c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1s")
     put(c, "/quorate/services/job/typo", "{")
@@ -525,7 +517,7 @@ def service_fails(c: Cluster) -> None:
 
 
 @fault
-def connections_leak(c: Cluster) -> None:
+def connections_leak(c: DiagnosedCluster) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     c.start(before={2: "ulimit -n 300"})
     leaked: list[socket.socket] = []

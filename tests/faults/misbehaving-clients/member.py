@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from calls import BIG
-from harness import Failed, Server, encoded
+from cluster import Server
+from harness import Failed, encoded
 
 MEMORY_BYTES, FILES = 512 << 20, 1024
 
@@ -33,11 +34,10 @@ class Cgroup:
             if "sw" not in name or (self.dir / name).exists():
                 (self.dir / name).write_text(str(limit))
 
-    def launcher(self, program: Path, script: Path, threads: int) -> Path:
-        lines = ["#!/bin/sh -e", f"echo $$ >'{self.dir}/cgroup.procs'", f"ulimit -n {FILES}"]
-        script.write_text("\n".join([*lines, f"GOMAXPROCS={threads} exec '{program}' \"$@\"\n"]))
-        script.chmod(0o755)
-        return script
+    def wrapper(self, threads: int) -> list[str]:
+        """Runs the rest of its arguments in this cgroup, with few files."""
+        lines = [f"echo $$ >'{self.dir}/cgroup.procs'", f"ulimit -n {FILES}", f'GOMAXPROCS={threads} exec "$@"']
+        return ["sh", "-ec", "\n".join(lines), "sh"]
 
 
 def own_memory(server: Server) -> int:

@@ -10,7 +10,8 @@ import http.client, json, os, re, shutil, sys, tempfile, threading, time, urllib
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[6] / "tests/support"))
-from harness import Server, retry
+from cluster import Server
+from harness import retry
 
 CLIENT, PEER = 21579, 21580
 HOST = "127.0.0.1"

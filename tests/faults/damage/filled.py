@@ -7,10 +7,9 @@ import urllib.error
 from pathlib import Path
 from typing import Any
 
-import harness
-from harness import Failed, Server, Word, check, encoded, eventually, fetch, output, retry
+from cluster import Cluster, Finding, Server
+from harness import Failed, Word, check, encoded, eventually, retry
 
-Finding = dict[str, Any]
 PAGE_BYTES = 4096
 ACCOUNT = "pay-1000-to-alice"
 # With frequent snapshots, a start can't get the data from the log alone.
@@ -43,11 +42,12 @@ def smudge(path: Path, text: str) -> None:
         overwrite(path, offset, b"?" * len(text))
 
 
-class Cluster(harness.Cluster):
+class FilledCluster(Cluster):
     command_timeout = "10s"
+    call_timeout_secs = 10
 
-    def __init__(self, ours: Path, etcd: Path, folder: Path, number: int, is_full: bool) -> None:
-        super().__init__(ours, folder, number, is_full)
+    def __init__(self, ours: Path, is_full: bool, etcd: Path) -> None:
+        super().__init__(ours, is_full)
         self.etcd = etcd
         self.size = 3
 
@@ -65,8 +65,7 @@ class Cluster(harness.Cluster):
 
     def fill(self) -> None:
         """Writes the key `account` between other keys, so that its page has nothing that a start reads."""
-        for server in self.servers.values():
-            server.ready()
+        self.await_ready()
         for member in self.servers:
             self.await_metric(member, "etcd_server_is_learner", 0)
         for number in range(60):
@@ -87,9 +86,6 @@ class Cluster(harness.Cluster):
 
     def set_aside(self, member: int, kind: str = "replaced") -> list[Path]:
         return sorted(self.servers[member].dir.glob(f"{kind}-*"))
-
-    def call(self, member: int, path: str, **request: object) -> Any:
-        return self.servers[member].call(path, request, timeout_secs=10)
 
     def serve(self, member: int, path: str, **request: object) -> Any:
         """A call at a member that has started. Only an election may fail it, so an outage during a repair shows."""
@@ -125,36 +121,18 @@ class Cluster(harness.Cluster):
 
         eventually(f"m{member} refuses {path} for damage", is_refused)
 
-    def id_of(self, member: int) -> str:
-        return f"{int(retry('a status', lambda: self.call(member, 'maintenance/status'))['header']['member_id']):x}"
-
-    def metric(self, member: int, name: str) -> float | None:
-        found = re.search(rf"^{name} (\S+)$", fetch(f"{self.servers[member].client}/metrics", timeout_secs=10), re.MULTILINE)
-        return float(found[1]) if found else None
-
-    def await_metric(self, member: int, name: str, value: float) -> None:
-        retry(f"{name} of m{member} is {value}", lambda: self.metric(member, name) == value)
-
-    def findings(self) -> list[Finding]:
-        done = self.attempt(*self.command("doctor", "-w", "json"))
-        check(done.stdout, done.stderr)
+    def present_findings(self) -> list[Finding]:
         # A busy test machine is slow, and the scenarios kill members.
-        return [each for each in json.loads(done.stdout)["findings"] if not (each["past"] or re.search("slow|behind", each["kind"]))]
+        return [each for each in self.findings() if not (each["past"] or re.search("slow|behind", each["kind"]))]
 
     def await_finding(self, kind: str, words: str = "") -> Finding:
         def find() -> Finding | None:
-            findings = self.findings()
+            findings = self.present_findings()
             found = [each for each in findings if each["kind"] == kind and words in json.dumps(each)]
             check(found, findings)
             return found[0]
 
         return retry(f"doctor says {kind} {words}", find)
-
-    def follow(self, finding: Finding) -> None:
-        """Runs the advised commands as they are printed."""
-        check(finding["commands"], f"{finding} advises no command")
-        for command in finding["commands"]:
-            output(self.attempt("bash", "-c", f"cd {self.folder} && {command}"))
 
     def await_repair(self, member: int, count: int = 1) -> None:
         eventually(f"m{member} is repaired", lambda: len(self.servers[member].logged("replaced the database")) == count)
@@ -163,26 +141,18 @@ class Cluster(harness.Cluster):
 
     def expect_no_findings(self) -> None:
         def has_none() -> bool:
-            findings = self.findings()
+            findings = self.present_findings()
             check(not findings, findings)
             return True
 
         retry("doctor finds nothing", has_none)
 
-    def etcdutl(self, *words: Word, status: int = 0) -> str:
-        done = self.attempt("etcdutl", *words)
-        output(done, status)
-        return done.stdout + done.stderr
-
     def restore(self, member: int, file: str) -> None:
-        place = [f"--initial-cluster={self.initial_cluster(range(self.size))}", f"--initial-advertise-peer-urls={self.peer_url(member)}"]
         # With the default raise, members from different files would refuse each other.
-        place.append("--bump-revision=0")
-        self.etcdutl("snapshot", "restore", self.folder / file, f"--name=m{member}", "--data-dir", self.folder / f"m{member}", *place)
+        self.etcdutl("snapshot", "restore", file, *self.identity(member, range(self.size)), "--bump-revision=0")
 
     def recover(self, *sources: Word, says: str = "has a damaged database") -> Server:
         """Makes the single member m5 from these sources, and starts it."""
-        place = ["--name=m5", f"--initial-cluster={self.initial_cluster([5])}", f"--initial-advertise-peer-urls={self.peer_url(5)}"]
-        report = self.etcdutl("recover", *sources, "--yes", "--data-dir", self.folder / "m5", "--initial-cluster-token=new", *place)
+        report = self.etcdutl("recover", *sources, "--yes", *self.identity(5, [5]), "--initial-cluster-token=new")
         check(says in report, report)
         return self.add(5, self.ours / "etcd", among=[5]).ready()

@@ -4,15 +4,13 @@ import itertools
 import json
 import threading
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import harness
-from harness import NETWORK_ERRORS, Failed, Server, Word, encoded, eventually
+from cluster import Cluster, Server
+from harness import NETWORK_ERRORS, Failed, Word, encoded, eventually
 
 
 def expect(found: object, wanted: object) -> None:
@@ -20,17 +18,9 @@ def expect(found: object, wanted: object) -> None:
         raise Failed(f"{found!r}, but {wanted!r} was expected")
 
 
-def fetch(url: str, body: object = None, timeout_secs: float = 30) -> tuple[int, str]:
-    try:
-        with urllib.request.urlopen(url, None if body is None else json.dumps(body).encode(), timeout_secs) as response:
-            return response.status, response.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
-
-
-class Cluster(harness.Cluster):
-    def __init__(self, ours: Path, references: dict[str, Path], folder: Path, number: int, is_full: bool) -> None:
-        super().__init__(ours, folder, number, is_full)
+class JoiningCluster(Cluster):
+    def __init__(self, ours: Path, is_full: bool, references: dict[str, Path]) -> None:
+        super().__init__(ours, is_full)
         self.references = references
 
     def launch(self, member: int, *flags: Word, among: Iterable[int] = (), release: str = "", **variables: str) -> Server:
@@ -77,7 +67,8 @@ class Cluster(harness.Cluster):
     def await_note(self, words: str) -> None:
         eventually(f"the status says {words!r}", lambda: words in self.ctl("autopilot", "status"), tolerated=(Failed,))
 
-    def leader(self) -> str:
+    def reported_leader(self) -> str:
+        """The name that `autopilot status` shows."""
         members = self.read("autopilot", "status")["members"]
         return next((str(member["name"]) for member in members if member["role"] == "leader"), "")
 
@@ -102,7 +93,7 @@ class Cluster(harness.Cluster):
             while not ended.wait(0.05):
                 key = encoded(f"/load/{member}/{time.monotonic_ns()}")
                 try:
-                    if fetch(f"{self.urls(member)}/v3/kv/put", {"key": key}, 0.5)[0] == 200:
+                    if self.page(member, "v3/kv/put", {"key": key}, 0.5)[0] == 200:
                         keys.add(key)
                         times.append(time.monotonic())
                 except NETWORK_ERRORS:

@@ -1,26 +1,23 @@
 """A cluster with consoles, the means to harm it, and the checks of what it then reports."""
 
 import json
-import subprocess
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
 
-import harness
-from harness import Failed, Server, Word, eventually, fetch, firewall, output
+from cluster import Cluster, Finding, Server
+from harness import Failed, Word, eventually, fetch, firewall
 
-Finding = dict[str, Any]
 EXIT_CODES = {"warning": 1, "critical": 2}
 
 
-class Cluster(harness.Cluster):
+class DiagnosedCluster(Cluster):
     """The members are m1, m2 and so on, with their consoles at port offset 2. After `start`, m1 leads."""
 
     command_timeout = "5s"
 
-    def __init__(self, ours: Path, reference: Path, folder: Path, number: int, is_full: bool) -> None:
-        super().__init__(ours, folder, number, is_full)
+    def __init__(self, ours: Path, is_full: bool, reference: Path) -> None:
+        super().__init__(ours, is_full)
         self.reference = reference
         # Multiplies the time in which a fault must be named.
         self.slack = 1 if is_full else 4
@@ -39,25 +36,21 @@ class Cluster(harness.Cluster):
 
         The group ID lets a firewall select the member.
         """
-        script = self.folder / f"m{member}.sh"
-        command = f"exec $wrapper setpriv --regid {self.port(member)} --clear-groups '{programs or self.ours}/etcd' \"$@\""
-        lines = ["#!/usr/bin/env -S unshare -m /bin/sh -e", before, command]
-        # A file can't be run while another thread's new process has inherited it open for writing.
-        subprocess.run(["sh", "-c", 'cat >"$0" && chmod +x "$0"', script], input="\n".join(lines), text=True, check=True)
+        script = f'{before}\nexec $wrapper setpriv --regid {self.port(member)} --clear-groups "$@"'
+        in_namespace = ["unshare", "-m", "sh", "-ec", script, "sh"]
         own = [f"--initial-advertise-peer-urls={self.peer_url(member)}"]
         if programs:
             self.without_console.add(member)
         else:
             own.append(f"--listen-console-urls=http://127.0.0.1:{self.port(member, 2)}")
             self.without_console.discard(member)
-        return self.add(member, script, *own, *flags, among=range(1, size + 1))
+        return self.add(member, (programs or self.ours) / "etcd", *own, *flags, among=range(1, size + 1), wrapper=in_namespace)
 
     def start(self, *flags: Word, size: int = 3, before: Mapping[int, str] | None = None, programs: Path | None = None) -> None:
         for member in range(1, size + 1):
             self.launch(member, *flags, size=size, before=(before or {}).get(member, ""), programs=programs)
-        for server in self.servers.values():
-            server.ready()
-        eventually("m1 leads", lambda: self.ctl("move-leader", self.id_of(1), at=self.servers), tolerated=(Failed,))
+        self.await_ready()
+        self.move_leader(1)
         self.expect_nothing()
 
     def kill(self, member: int) -> None:
@@ -84,13 +77,12 @@ class Cluster(harness.Cluster):
     def unblock(self) -> None:
         firewall("remove", f"drill{self.number}")
 
-    def id_of(self, member: int) -> str:
+    def listed_id(self, member: int) -> str:
+        """Unlike `id_of`, it needs no answer from the member."""
         return next(line.split(",")[0] for line in self.ctl("member", "list").splitlines() if self.peer_url(member) in line)
 
-    def call(self, path: str, member: int = 1, **request: object) -> Any:
-        return self.servers[member].call(path, request)
-
     def doctor(self, member: int) -> list[Finding]:
+        """Unlike `findings`, it keeps the default timeouts, and checks the exit code."""
         done = self.attempt("etcdctl", f"--endpoints={self.urls(member)}", *self.ctl_flags, "doctor", "-w", "json")
         if not done.stdout:
             raise Failed(f"doctor has no diagnosis: {done.stderr}")
@@ -142,13 +134,6 @@ class Cluster(harness.Cluster):
             return any(title in f"{finding['title']} {finding['consequence']}" for finding in findings)
 
         return [each for each in self.await_all(f"{title} is named", has_it, 15 * self.slack, asked) if not each["past"]]
-
-    def follow(self, finding: Finding) -> None:
-        """Runs the advised commands as they are printed."""
-        if not finding["commands"]:
-            raise Failed(f"{finding['kind']} advises no command")
-        for command in finding["commands"]:
-            output(self.attempt("bash", "-c", command))
 
     def expect_nothing(self) -> None:
         """The fault that was just mended may be reported as past."""
