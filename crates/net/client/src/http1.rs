@@ -49,12 +49,6 @@ pub fn connector(
     is_wanted.then(|| Connector::new(settings, &[b"http/1.1"])).transpose()
 }
 
-/// Parses an endpoint.
-#[deprecated(note = "use `gotext::Url::endpoint`")]
-pub fn read_endpoint(text: &str, is_secured: bool) -> Result<Url, String> {
-    Url::endpoint(text, is_secured)
-}
-
 /// Sends a request to the host of `url`, with TLS if the scheme requires it, and waits for the head of the response.
 /// The URI of the request must be a path without a host.
 pub async fn send(
@@ -134,20 +128,4 @@ fn broken(error: &hyper::Error) -> Fault {
         None => error.to_string(),
     };
     Fault { of_network: text.starts_with("read: "), text, sent: true }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[expect(deprecated, reason = "released functions keep working")]
-    fn endpoints_with_and_without_a_scheme() {
-        let read = |text| read_endpoint(text, false).map(|url| url.to_string());
-        assert_eq!(read("127.0.0.1:2379").unwrap(), "http://127.0.0.1:2379");
-        assert_eq!(read("localhost:2379").unwrap(), "http://localhost:2379");
-        assert_eq!(read("https://h:1/sub").unwrap(), "https://h:1/sub");
-        assert_eq!(read("::bad").unwrap_err(), "parse \"::bad\": missing protocol scheme");
-        assert_eq!(read_endpoint("[::1]:1", true).unwrap().to_string(), "https://[::1]:1");
-    }
 }

@@ -36,14 +36,6 @@ pub use raw::RawCodec;
 pub use tonic::Code;
 pub use watch::{Watch, end_reason};
 
-/// The former name of [`FailedAttempt`].
-#[deprecated(note = "renamed to `FailedAttempt`")]
-pub type Refusal<'a> = FailedAttempt<'a>;
-
-/// The former name of [`AttemptObserver`].
-#[deprecated(note = "renamed to `AttemptObserver`")]
-pub type Observer = AttemptObserver;
-
 /// The services as generated from `/proto`, one module per package.
 pub mod rpc {
     macro_rules! package {

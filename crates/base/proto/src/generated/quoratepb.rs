@@ -486,6 +486,10 @@ pub mod episode {
         FutureWatch = 11,
         /// A client began to wait for the key of a lock in `detail`, which still exists.
         LockWait = 12,
+        /// A TLS handshake with a client failed for a certificate. `detail` has the client and the error.
+        RefusedHandshake = 13,
+        /// The renewal of a lease failed after `length_ms`, or its client stopped waiting. `detail` has the error.
+        FailedRenewal = 14,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -507,6 +511,8 @@ pub mod episode {
                 Self::CutWatch => "CUT_WATCH",
                 Self::FutureWatch => "FUTURE_WATCH",
                 Self::LockWait => "LOCK_WAIT",
+                Self::RefusedHandshake => "REFUSED_HANDSHAKE",
+                Self::FailedRenewal => "FAILED_RENEWAL",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -525,6 +531,8 @@ pub mod episode {
                 "CUT_WATCH" => Some(Self::CutWatch),
                 "FUTURE_WATCH" => Some(Self::FutureWatch),
                 "LOCK_WAIT" => Some(Self::LockWait),
+                "REFUSED_HANDSHAKE" => Some(Self::RefusedHandshake),
+                "FAILED_RENEWAL" => Some(Self::FailedRenewal),
                 _ => None,
             }
         }
@@ -636,6 +644,39 @@ pub struct MemberFacts {
     /// Whether authentication is on.
     #[prost(bool, tag = "33")]
     pub has_users: bool,
+    /// Whether its process has been asked to end.
+    #[prost(bool, tag = "34")]
+    pub stopping: bool,
+    /// Whether it has --enable-auth.
+    #[prost(bool, tag = "35")]
+    pub wants_users: bool,
+    /// The peer URLs in its flags, if it answers there and the list of members has none of them.
+    #[prost(string, repeated, tag = "36")]
+    pub moved_to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether its process was started with --force-new-cluster.
+    #[prost(bool, tag = "37")]
+    pub forces_new_cluster: bool,
+    /// Whether it has --join, and its --root-password-file does not have the password of root.
+    #[prost(bool, tag = "38")]
+    pub has_stale_password: bool,
+    /// Whether its log or its database is on a file system in memory.
+    #[prost(bool, tag = "39")]
+    pub is_in_memory: bool,
+    #[prost(message, optional, tag = "40")]
+    pub write_latency: ::core::option::Option<LatencyFacts>,
+    #[prost(message, optional, tag = "41")]
+    pub read_latency: ::core::option::Option<LatencyFacts>,
+    /// Whether it has checked its configuration for the next start. Earlier releases only check some files.
+    #[prost(bool, tag = "42")]
+    pub tells_next_start: bool,
+    /// Why its peer port would accept the certificate of a client. Empty if it would not, or if clients have none.
+    #[prost(string, tag = "43")]
+    pub peer_port_opening: ::prost::alloc::string::String,
+    /// Whether it has just parsed every file that its next start would read. It does so only for a check of readiness.
+    #[prost(bool, tag = "45")]
+    pub has_parsed_start_files: bool,
+    #[prost(message, optional, tag = "48")]
+    pub passwords: ::core::option::Option<PasswordFacts>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -738,6 +779,12 @@ pub struct LinkFacts {
     /// Whether small requests get a response, and large ones don't.
     #[prost(bool, tag = "6")]
     pub drops_large_packets: bool,
+    /// Whether raft's messages still pass, although a new connection has failed.
+    #[prost(bool, tag = "7")]
+    pub has_old_connection: bool,
+    /// Whether the other member has just sent as much data as the largest write has. Only a check of readiness tries that.
+    #[prost(bool, tag = "8")]
+    pub carries_largest_write: bool,
 }
 /// Nested message and enum types in `LinkFacts`.
 pub mod link_facts {
@@ -1079,6 +1126,9 @@ pub struct MemberHealth {
     /// Whether it has just answered the leader's heartbeats.
     #[prost(bool, tag = "7")]
     pub heard: bool,
+    /// For how long no member has heard from it.
+    #[prost(uint64, tag = "8")]
+    pub silent_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadinessRequest {}
@@ -1102,6 +1152,21 @@ pub struct MemberReadiness {
     /// Whether the member has reported its links. Members that run etcd or earlier releases don't.
     #[prost(bool, tag = "4")]
     pub tells_links: bool,
+    /// Why it would not start again. Empty if no reason is known.
+    #[prost(string, tag = "5")]
+    pub start_obstacle: ::prost::alloc::string::String,
+    /// Whether the member has reported on its data, its free space, large packets, and what its next start needs.
+    #[prost(bool, tag = "6")]
+    pub tells_all: bool,
+    /// As in MemberFacts.
+    #[prost(bool, tag = "7")]
+    pub has_parsed_start_files: bool,
+    /// The members from which it has just received as much data as the largest write has.
+    #[prost(uint64, repeated, tag = "8")]
+    pub proven_links: ::prost::alloc::vec::Vec<u64>,
+    /// Those of `disconnected` with which it can exchange only small messages.
+    #[prost(uint64, repeated, tag = "9")]
+    pub lossy_links: ::prost::alloc::vec::Vec<u64>,
 }
 /// What members tell each other for the autopilot.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1155,6 +1220,20 @@ pub struct MemberReport {
     /// Whether entries of its log have waited for seconds, and none was applied.
     #[prost(bool, tag = "18")]
     pub writes_stall: bool,
+    /// The members that have not had a stream to it for long enough, or whose link has made it hand over not long ago.
+    #[prost(uint64, repeated, tag = "19")]
+    pub doubtful_links: ::prost::alloc::vec::Vec<u64>,
+    /// A hash of its cluster's ID and of the IDs and roles of its members. 0 from earlier releases.
+    #[prost(fixed64, tag = "20")]
+    pub roles_hash: u64,
+    /// Only of a member that writes an archive: its URL, and the entries that the member has put there since it took over.
+    /// Those are the ones after the first index, up to the second.
+    #[prost(string, tag = "21")]
+    pub archive_url: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "22")]
+    pub archived_after_index: u64,
+    #[prost(uint64, tag = "23")]
+    pub archived_last_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberLinks {
@@ -1286,6 +1365,21 @@ pub struct IntegrityFacts {
     /// The time since the last scrub ended. -1 until the first one has.
     #[prost(int64, tag = "23")]
     pub scrubbed_ms_ago: i64,
+    /// Whether it is among `outvoted_ids`, and the majority has a verified member. It then refuses writes and linearizable reads.
+    #[prost(bool, tag = "25")]
+    pub overruled: bool,
+    /// Whether it has differed from others, but no longer knows how. This holds until it is compared, or its data is replaced.
+    #[prost(bool, tag = "26")]
+    pub verdict_lost: bool,
+    /// The directories with old data that may be the only copy of the newest writes, so only an operator deletes them.
+    #[prost(string, repeated, tag = "27")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of them with committed writes that a snapshot from the leader lacked.
+    #[prost(string, repeated, tag = "28")]
+    pub diverged: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether it does without the hashes of compactions of members that have digests. Earlier releases don't tell.
+    #[prost(bool, tag = "29")]
+    pub needs_no_hashes: bool,
 }
 /// A request to /quorate/integrity at a peer URL.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -116,12 +116,6 @@ impl Client {
         (failure, error)
     }
 
-    /// The former name of [`Client::report_failure`].
-    #[deprecated(note = "renamed to `report_failure`")]
-    pub fn judge(&self, connection: &Connection, status: &Status) -> (Failure, Error) {
-        self.report_failure(connection, status)
-    }
-
     /// The error of the last attempt to connect, if an endpoint is unreachable.
     pub fn last_failure(&self) -> Option<String> {
         self.pool.last_failure()

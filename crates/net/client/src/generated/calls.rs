@@ -214,23 +214,6 @@ pub mod methods {
     /// `/quoratepb.Autopilot/Readiness`
     pub const READINESS: Method<proto::quoratepb::ReadinessRequest, proto::quoratepb::ReadinessResponse> =
         Method::new("/quoratepb.Autopilot/Readiness", true);
-
-    /// The same calls, with all fields that their responses have in this release.
-    pub mod reports {
-        use crate::Method;
-
-        /// `/quoratepb.Doctor/Diagnose`
-        pub const DIAGNOSE: Method<proto::quoratepb::DiagnoseRequest, proto::reports::DiagnoseResponse> =
-            Method::new("/quoratepb.Doctor/Diagnose", true);
-        /// `/quoratepb.Autopilot/AutopilotStatus`
-        pub const AUTOPILOT_STATUS: Method<
-            proto::quoratepb::AutopilotStatusRequest,
-            proto::reports::AutopilotStatusResponse,
-        > = Method::new("/quoratepb.Autopilot/AutopilotStatus", true);
-        /// `/quoratepb.Autopilot/Readiness`
-        pub const READINESS: Method<proto::quoratepb::ReadinessRequest, proto::reports::ReadinessResponse> =
-            Method::new("/quoratepb.Autopilot/Readiness", true);
-    }
 }
 
 /// The paths of the streaming methods.

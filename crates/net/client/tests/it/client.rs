@@ -283,16 +283,3 @@ fn lists_that_cannot_work_are_refused_at_once() {
     assert_eq!(refused(&[]), Error::NoEndpoints);
     assert!(refused(&["http://a:1", "ftp://b:1"]).to_string().contains("ftp://b:1"));
 }
-
-#[test]
-#[expect(deprecated, reason = "released names keep working")]
-fn former_names() {
-    run(async {
-        let fake = Fake::start(failing(&[Status::unavailable("etcdserver: request timed out")])).await;
-        let observer: client::Observer = Arc::new(|attempt: &client::Refusal<'_>| assert_eq!(attempt.attempt, 0));
-        let client = Client::new(Config { observer: Some(observer), ..config(&[fake.address]) }).unwrap();
-        client.until(soon()).call(&methods::PUT, put()).await.unwrap_err();
-        let (failure, error) = client.judge(&client.connection().await, &Status::not_found("x"));
-        assert_eq!((failure, error.code()), (client::Failure::Refused, Code::NotFound));
-    });
-}

@@ -6,5 +6,3 @@ mod auth;
 mod client;
 mod example;
 mod fake;
-#[rustfmt::skip]
-mod released;
