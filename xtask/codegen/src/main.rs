@@ -6,7 +6,6 @@
 mod calls;
 mod gateway;
 mod protobuf;
-mod reports;
 
 use prost_types::FileDescriptorProto;
 use std::fs;

@@ -1,7 +1,7 @@
 //! Runs prost for the messages, and tonic for the clients. No system protoc is used.
 
-use crate::{BoxError, Files, HEADER, formatted, reports};
-use prost_types::{FileDescriptorProto, FileDescriptorSet};
+use crate::{BoxError, Files, HEADER, formatted};
+use prost_types::FileDescriptorProto;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -28,9 +28,7 @@ pub fn generate(folder: &Path, sources: &[PathBuf], parsed: &[FileDescriptorProt
     config.bytes(["."]).out_dir(messages.path()).format(false).skip_debug(SECRET);
     // This rare field would be half of each message, and messages are moved many times.
     config.boxed(".raftpb.Message.snapshot");
-    let with_messages = compile(|file| !file.message_type.is_empty())?;
-    config.compile_fds(reports::as_released(with_messages.clone()))?;
-    fs::write(messages.path().join("reports.rs"), whole_reports(with_messages)?)?;
+    config.compile_fds(compile(|file| !file.message_type.is_empty())?)?;
 
     let mut builder = tonic_prost_build::configure().build_server(false).out_dir(clients.path());
     for package in ["authpb", "etcdserverpb", "membershippb", "mvccpb", "quoratepb", "v3electionpb", "v3lockpb"] {
@@ -41,20 +39,6 @@ pub fn generate(folder: &Path, sources: &[PathBuf], parsed: &[FileDescriptorProt
     let mut files = collect(messages.path(), "crates/base/proto/src/generated")?;
     files.extend(collect(clients.path(), "crates/net/client/src/generated")?);
     Ok(files)
-}
-
-/// The code of `proto::reports`, which takes all other messages from the modules of their packages.
-fn whole_reports(files: FileDescriptorSet) -> Result<String, BoxError> {
-    let package = reports::PACKAGE;
-    let scratch = tempfile::tempdir()?;
-    let mut config = prost_build::Config::new();
-    config.bytes(["."]).out_dir(scratch.path()).format(false);
-    let messages = files.file.iter().filter(|file| file.package() == package).flat_map(|file| &file.message_type);
-    for name in messages.map(|message| message.name()).filter(|name| !reports::is_report(package, name)) {
-        config.extern_path(format!(".{package}.{name}"), format!("crate::{package}::{name}"));
-    }
-    config.compile_fds(files)?;
-    Ok(fs::read_to_string(scratch.path().join(format!("{package}.rs")))?)
 }
 
 /// The files in `scratch` that hold code, as files of `folder`.

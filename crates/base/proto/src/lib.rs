@@ -42,13 +42,10 @@ packages! {
     membershippb, "membershippb.rs";
     /// Key-value pairs and events.
     mvccpb, "mvccpb.rs";
-    /// The calls that only Quorate has: usage, activity and the archive.
+    /// The calls that only Quorate has: usage, activity, the archive, `doctor` and the autopilot.
     quoratepb, "quoratepb.rs";
     /// Raft messages, entries and configurations.
     raftpb, "raftpb.rs";
-    /// The messages of `doctor` and the autopilot with all their fields. Any release may add fields and enum values
-    /// here. Their namesakes in [`quoratepb`] keep those of 0.2.0, for programs that build them with struct literals.
-    reports, "reports.rs";
     /// The format of snapshot files.
     snappb, "snappb.rs";
     /// The election service.
@@ -58,6 +55,9 @@ packages! {
     /// Records of the write-ahead log.
     walpb, "walpb.rs";
 }
+
+/// Another name for [`quoratepb`], which docs/rust-client.md shows.
+pub use quoratepb as reports;
 
 /// Messages up to this length are encoded on the stack first.
 const SHORT_BYTES: usize = 128;

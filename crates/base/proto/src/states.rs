@@ -1,7 +1,7 @@
 //! The states in the reports of members, as types.
 //!
-//! On the wire, a state is a text field that is empty if all is well. The names and types of these fields are released,
-//! so they can't change. Code should read them through the methods here.
+//! On the wire, a state is a text field that is empty if all is well. Code should read these fields through the
+//! methods here.
 
 use crate::calls::ARCHIVE_LEFT_BEHIND;
 use crate::etcdserverpb::Member;

@@ -1,7 +1,6 @@
 //! The Rust code that follows from the table of calls, before it is formatted.
 
 use super::Call;
-use crate::reports::is_report;
 use heck::{ToShoutySnakeCase, ToUpperCamelCase};
 
 /// The enum `Method` and its rows, for the crate `proto`.
@@ -44,7 +43,6 @@ fn row(call: &Call) -> String {
 /// The constants of the crate `client`.
 pub fn client(calls: &[Call]) -> String {
     let (mut methods, mut streams) = (String::new(), String::new());
-    let mut reports = String::new();
     for call in calls {
         let Call { path, repeat, rpc, .. } = call;
         let head = format!("/// `{path}`\npub const {}", call.name.to_shouty_snake_case());
@@ -52,18 +50,11 @@ pub fn client(calls: &[Call]) -> String {
             streams += &format!("{head}: &str = {path:?};\n");
         } else {
             let (request, response) = (message(&rpc.request, &rpc.package), message(&rpc.response, &rpc.package));
-            let constant =
-                |response: &str| format!("{head}: Method<{request}, {response}> = Method::new({path:?}, {repeat});\n");
-            methods += &constant(&response);
-            if is_report(&rpc.package, &rpc.response) {
-                reports += &constant(&format!("proto::reports::{}", rpc.response));
-            }
+            methods += &format!("{head}: Method<{request}, {response}> = Method::new({path:?}, {repeat});\n");
         }
     }
     format!(
-        "/// The unary methods.\npub mod methods {{ use crate::Method;\n\n{methods}\n\
-         /// The same calls, with all fields that their responses have in this release.\n\
-         pub mod reports {{ use crate::Method;\n\n{reports} }} }}\n\n\
+        "/// The unary methods.\npub mod methods {{ use crate::Method;\n\n{methods} }}\n\n\
          /// The paths of the streaming methods.\npub mod streams {{\n{streams} }}"
     )
 }

@@ -245,7 +245,7 @@ async fn read_cluster(client: &Client, status: &StatusResponse) -> Result<Cluste
         return Err(NoView::Proxy);
     }
     // Members of etcd have no such call.
-    let status = client.call(&methods::reports::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default();
+    let status = client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default();
     Ok(ClusterView::new(members, resolved.map_err(NoView::Settings)?.stored, leader, &status))
 }
 

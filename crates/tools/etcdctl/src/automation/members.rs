@@ -271,7 +271,7 @@ impl<'a> Cluster<'a> {
 
     async fn ask_readiness(&self, client: &Client) -> Result<ReadinessResponse, Error> {
         let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
-        client.until(Some(deadline)).call(&methods::reports::READINESS, ReadinessRequest {}).await
+        client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await
     }
 
     /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it

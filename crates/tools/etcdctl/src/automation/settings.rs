@@ -123,7 +123,7 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
 
 /// Members of etcd, and those under a leader that runs etcd, have none. Then nobody rewrites the keys.
 pub(super) async fn leader_status(client: &Client) -> AutopilotStatusResponse {
-    client.call(&methods::reports::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
+    client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
 }
 
 /// The keys, and the settings that they show. It waits while the leader has to undo a copy or a deletion.

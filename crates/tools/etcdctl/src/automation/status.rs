@@ -29,12 +29,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);
         // Calls go to the endpoints in turn, of which some may run etcd.
         for _ in 0..2 * ctx.endpoints().len() {
-            let mut status =
-                match cluster.timed().call(&methods::reports::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await {
-                    Err(Error::Status { code: Code::Unimplemented, .. }) => continue,
-                    Err(Error::Status { code: Code::FailedPrecondition, text }) => return Err(Exit::error(text)),
-                    status => status?,
-                };
+            let mut status = match cluster.timed().call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await {
+                Err(Error::Status { code: Code::Unimplemented, .. }) => continue,
+                Err(Error::Status { code: Code::FailedPrecondition, text }) => return Err(Exit::error(text)),
+                status => status?,
+            };
             status.members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
             return print(&if is_json { format!("{}\n", as_json(&status)) } else { as_text(&status) });
         }

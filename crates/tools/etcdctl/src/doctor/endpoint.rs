@@ -158,10 +158,8 @@ async fn ask_with(ctx: &Context, endpoint: &str, client: Client) -> Result<Answe
 }
 
 async fn diagnose(ctx: &Context, client: Client) -> Result<Answer, Error> {
-    let response = client
-        .until(Some(ctx.deadline() + GATHERING_TIME))
-        .call(&methods::reports::DIAGNOSE, DiagnoseRequest {})
-        .await?;
+    let response =
+        client.until(Some(ctx.deadline() + GATHERING_TIME)).call(&methods::DIAGNOSE, DiagnoseRequest {}).await?;
     let (header, facts) = (response.header.unwrap_or_default(), response.facts.unwrap_or_default());
     Ok(Answer { cluster_id: header.cluster_id, member_id: header.member_id, facts, client })
 }

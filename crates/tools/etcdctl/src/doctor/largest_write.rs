@@ -24,7 +24,7 @@ pub async fn try_links(facts: &mut ClusterFacts, answers: &[(String, Answer)]) {
     let response = match asked {
         Some((_, answer)) => {
             let client = answer.client.until(Some(Instant::now() + TIMEOUT));
-            client.call(&methods::reports::READINESS, ReadinessRequest {}).await.map_err(|error| error.to_string())
+            client.call(&methods::READINESS, ReadinessRequest {}).await.map_err(|error| error.to_string())
         }
         None => Err("that needs a voter of Quorate as an endpoint".to_owned()),
     };

@@ -98,7 +98,7 @@ impl Live {
 
     /// Who is ready, as `etcdctl member can-stop` sees it.
     pub fn readiness(&self) -> Result<Vec<MemberReadiness>, String> {
-        let mut views = self.ask(&methods::reports::READINESS, &ReadinessRequest {}, READINESS_TIMEOUT)?.into_iter();
+        let mut views = self.ask(&methods::READINESS, &ReadinessRequest {}, READINESS_TIMEOUT)?.into_iter();
         let first = views.next().expect("there is an answer");
         Ok(views::combine(first, views))
     }
