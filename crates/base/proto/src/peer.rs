@@ -3,11 +3,11 @@
 /// What runs at the other end of the stream on which a member takes this one's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
-    /// A release of Quorate that has announced bound proposals.
+    /// Quorate, which announces bound proposals.
     Current,
     /// etcd 3.4 to 3.7.
     Etcd,
-    /// Perhaps an earlier release of Quorate.
+    /// Neither of them, as far as its headers show.
     Unknown,
 }
 

@@ -136,12 +136,12 @@ fn decode<M: Message + Default>(body: Bytes) -> Result<M, Response> {
     M::decode(body).map_err(|_| response::text(StatusCode::BAD_REQUEST, "error unmarshalling request"))
 }
 
-/// Announces that lease requests may be pipelined.
-pub(super) fn announce_pipelining(outcome: Result<Response, Response>) -> Response {
+/// Shows the sender of a lease request that this member does not run etcd.
+pub(super) fn mark_as_quorate(outcome: Result<Response, Response>) -> Response {
     response::with_header(
         outcome.unwrap_or_else(|error_response| error_response),
         headers::REQUESTS_AHEAD,
-        HeaderValue::from_static("128"),
+        HeaderValue::from_static("1"),
     )
 }
 

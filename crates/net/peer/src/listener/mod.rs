@@ -27,7 +27,7 @@ use crate::peer::StreamKind;
 use crate::transport::TransportContext;
 use crate::wire::{self, pieces, renewals};
 pub(crate) use connection_limiter::ConnectionLimiter;
-use handlers::announce_pipelining;
+use handlers::mark_as_quorate;
 use response::Response;
 pub(crate) use shared_task::SharedTask;
 use snapshot::SnapshotInput;
@@ -141,9 +141,9 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
             let (head, body) = request.into_parts();
             snapshot::receive(&context, &head.headers, SnapshotInput::Body(body)).await
         }
-        "/leases" => announce_pipelining(handlers::lease_renew(&context, request.into_body()).await),
+        "/leases" => mark_as_quorate(handlers::lease_renew(&context, request.into_body()).await),
         renewals::PATH => handlers::renew_leases(&context, request).await.unwrap_or_else(|refusal| refusal),
-        "/leases/internal" => announce_pipelining(handlers::lease_time_to_live(&context, request.into_body()).await),
+        "/leases/internal" => mark_as_quorate(handlers::lease_time_to_live(&context, request.into_body()).await),
         "/raft/probing" => handlers::probing(request.headers()),
         "/members" => handlers::members(&context),
         "/members/hashkv" => handlers::hash_kv(&context, request).await.unwrap_or_else(|refusal| refusal),

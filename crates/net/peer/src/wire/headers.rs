@@ -1,6 +1,6 @@
 //! HTTP headers of the peer protocol.
 
-use http::header::{ACCEPT_ENCODING, FORWARDED, HeaderValue, USER_AGENT, VIA};
+use http::header::{HeaderValue, USER_AGENT};
 use http::{HeaderMap, HeaderName};
 use proto::peer::Program;
 use state::Version;
@@ -13,15 +13,15 @@ pub(crate) const MIN_CLUSTER: HeaderName = HeaderName::from_static("x-min-cluste
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 pub(crate) const RAFT_TO: HeaderName = HeaderName::from_static("x-raft-to");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
-/// Not part of etcd's protocol. Responses to lease requests contain it: the number of requests that may be sent before
-/// the first response. Only earlier releases do that; to later ones it shows that the sender is a member of Quorate.
+/// Not part of etcd's protocol. In a response to a lease request, it shows that the sender is a member of Quorate. Its
+/// value means nothing.
 pub(crate) const REQUESTS_AHEAD: HeaderName = HeaderName::from_static("x-quorate-requests-ahead");
 /// Not part of etcd's protocol. A request for a stream has the value 1 if its sender agrees to raft's shortcuts.
 pub(crate) const SHORTCUTS: HeaderName = HeaderName::from_static("x-quorate-shortcuts");
 /// Not part of etcd's protocol. A request for a stream has the value 1 if its sender is [`Program::Current`]. Other
 /// requests to `/raft`, and the response that opens a stream, may have it too.
 pub(crate) const BOUND_PROPOSALS: HeaderName = HeaderName::from_static("x-quorate-bound-proposals");
-/// Releases up to 0.4.0 make a probe large with this header, and expect it back.
+/// Release 0.4.0 makes a probe large with this header, and expects it back.
 pub(crate) const PADDING: HeaderName = HeaderName::from_static("x-quorate-padding");
 /// The version of senders that don't report one.
 const DEFAULT_VERSION: Version = Version::new(2, 0);
@@ -63,32 +63,18 @@ impl StreamRequest<'_> {
     }
 }
 
-/// The first releases of Quorate report one of these versions, and send no header of their own. A proxy that is written in
-/// Go may add the rest.
-const EARLY_QUORATE_VERSIONS: [&str; 8] = ["3.4.0", "3.4.45", "3.5.0", "3.5.37", "3.6.0", "3.6.17", "3.7.1", "3.7.4"];
-
-/// What has sent this request for a stream.
+/// What has sent this request for a stream. A release of etcd counts as unknown if nobody has checked how it treats a
+/// proposal that carries a term.
 pub(crate) fn program(request: &HeaderMap) -> Program {
-    let is_of_go = is_from_go(request) && text(request, ACCEPT_ENCODING) == "gzip";
-    let is_foreign = |name: &HeaderName| {
-        name == VIA
-            || name == FORWARDED
-            || ["x-forwarded-", "x-quorate-"].iter().any(|it| name.as_str().starts_with(it))
-    };
-    let version = read_version(request, SERVER_VERSION).map(Version::minor_line);
-    let is_known = version.is_some_and(|version| (Version::V3_4..=Version::V3_7).contains(&version))
-        && !EARLY_QUORATE_VERSIONS.contains(&text(request, SERVER_VERSION));
-    if text(request, BOUND_PROPOSALS) == "1" {
-        Program::Current
-    } else if is_of_go && is_known && !request.keys().any(is_foreign) {
-        Program::Etcd
-    } else {
-        Program::Unknown
+    let is_checked = |version: Version| (Version::V3_4..=Version::V3_7).contains(&version.minor_line());
+    match seen(request) {
+        Some((Program::Current, _)) => Program::Current,
+        Some((Program::Etcd, version)) if is_checked(version) => Program::Etcd,
+        Some((Program::Etcd | Program::Unknown, _)) | None => Program::Unknown,
     }
 }
 
-/// What the headers of a request or response show about their sender. Unlike [`program`], it takes each request for a
-/// stream from Go's client for one of etcd, even behind a proxy: to overlook such a member is the dangerous mistake here.
+/// What the headers of a request or response show about their sender. Only a request for a stream shows that it is etcd.
 pub(crate) fn seen(headers: &HeaderMap) -> Option<(Program, Version)> {
     let program = if text(headers, BOUND_PROPOSALS) == "1" {
         Program::Current
@@ -147,6 +133,8 @@ pub(crate) fn parse_id(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use http::header::{ACCEPT_ENCODING, VIA};
+
     use super::*;
 
     #[test]
@@ -166,18 +154,20 @@ mod tests {
     }
 
     #[test]
-    fn only_what_no_earlier_release_can_have_sent_counts_as_etcd() {
-        let of_etcd = [(USER_AGENT, "Go-http-client/1.1"), (ACCEPT_ENCODING, "gzip"), (SERVER_VERSION, "3.6.18")];
+    fn each_release_of_etcd_from_3_4_to_3_7_takes_bound_proposals_also_behind_a_proxy() {
+        let of_etcd =
+            [(USER_AGENT, "Go-http-client/1.1"), (ACCEPT_ENCODING, "gzip"), (RAFT_TO, "1"), (SERVER_VERSION, "3.6.18")];
         let with = |(name, value)| {
             let mut request =
                 HeaderMap::from_iter(of_etcd.clone().map(|(name, it)| (name, HeaderValue::from_static(it))));
             request.insert::<HeaderName>(name, HeaderValue::from_static(value));
             program(&request)
         };
-        assert_eq!([(RAFT_TO, "1"), (BOUND_PROPOSALS, "1")].map(with), [Program::Etcd, Program::Current]);
-        let doubts =
-            [(USER_AGENT, ""), (SHORTCUTS, "1"), (VIA, "x"), (SERVER_VERSION, "3.7.1"), (SERVER_VERSION, "3.8.0")];
-        assert_eq!(doubts.map(with), [Program::Unknown; 5]);
+        for version in ["3.4.0", "3.4.45", "3.5.0", "3.5.37", "3.6.17", "3.7.4"] {
+            assert_eq!(with((SERVER_VERSION, version)), Program::Etcd, "{version}");
+        }
+        assert_eq!([(VIA, "x"), (BOUND_PROPOSALS, "1")].map(with), [Program::Etcd, Program::Current]);
+        assert_eq!([(USER_AGENT, ""), (SERVER_VERSION, "3.8.0")].map(with), [Program::Unknown; 2]);
     }
 
     #[test]

@@ -97,9 +97,9 @@ impl Simulation {
                 let are_agreed = !(id ^ peer_id ^ u64::from(self.hosts[member].incarnation)).is_multiple_of(4);
                 self.handle(member, Event::PeerShortcuts { peer: peer_id, are_agreed });
                 self.handle(peer, Event::PeerShortcuts { peer: id, are_agreed });
-                // and some of those as if it were an earlier release
-                let is_earlier = !are_agreed && self.options.clients > 0 && self.options.seed.is_multiple_of(2);
-                let opened_by = Some(if is_earlier { Program::Unknown } else { Program::Current });
+                // and some of those as if it were an unknown program
+                let is_unknown = !are_agreed && self.options.clients > 0 && self.options.seed.is_multiple_of(2);
+                let opened_by = Some(if is_unknown { Program::Unknown } else { Program::Current });
                 self.handle(member, Event::PeerStream { peer: peer_id, opened_by });
                 self.handle(peer, Event::PeerStream { peer: id, opened_by });
             }
