@@ -94,24 +94,16 @@ pub fn mixed_clusters() -> Vec<Suite> {
             .full(Shared, "tests/compatibility/trial/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite(
             "mixed-failover",
-            "beside etcd or earlier releases, no write is applied twice, and no more requests fail",
+            "beside etcd or the previous release, no write is applied twice, and no more requests fail",
         )
-        .needs(&[
-            Root,
-            Program("nft"),
-            Installed("references"),
-            Installed("etcd-3.4"),
-            Installed("releases"),
-            Installed("previous"),
-        ])
+        .needs(&[Root, Program("nft"), Installed("references"), Installed("etcd-3.4"), Installed("previous")])
         .full(
             Shared,
             "{release}/bench failover --mixed --rounds 1 --server ours={release}/etcd \\
                  --events kill-leader,restart-leader,move-leader,remove-leader,pause-leader,deaf-leader \\
                  --server 3.4={cache}/etcd-3.4/etcd --server 3.5={cache}/references/3.5/etcd \\
                  --server 3.6={cache}/references/3.6/etcd --server 3.7={cache}/references/3.7/etcd \\
-                 --server 0.1={cache}/quorate-e471d76/etcd --server 0.2={cache}/quorate-f15c4bbf/etcd \
-                 --server 0.3={cache}/previous/etcd",
+                 --server previous={cache}/previous/etcd",
         ),
     ]
 }
