@@ -140,11 +140,6 @@ impl Lessor {
 
     /// Called when this member becomes leader. Restarts every lease with its checkpointed or full TTL plus `extend`.
     pub fn promote(&mut self, extend: Duration, now: Duration) {
-        self.take_over(std::iter::empty(), extend, now);
-    }
-
-    /// Like [`Self::promote`], but the leases in `remaining` get that time.
-    pub fn take_over(&mut self, remaining: impl Iterator<Item = (i64, Duration)>, extend: Duration, now: Duration) {
         self.primary = true;
         self.ends.clear();
         self.checkpoints.clear();
@@ -152,23 +147,11 @@ impl Lessor {
         for id in ids {
             self.start(id, now, extend);
         }
-        remaining.for_each(|(id, left)| self.set_end(id, now.saturating_add(left)));
         self.spread(now);
     }
 
-    /// Lets no lease end before this time.
-    pub fn prolong_to(&mut self, earliest: Duration) {
-        let early = self.leases.iter().filter(|(_, lease)| lease.ends.is_some_and(|ends| ends < earliest));
-        Vec::from_iter(early.map(|(id, _)| *id)).into_iter().for_each(|id| self.set_end(id, earliest));
-    }
-
-    fn set_end(&mut self, id: i64, ends: Duration) {
-        let Some(lease) = self.leases.get_mut(&id) else { return };
-        (lease.ends, lease.queued_for) = (Some(ends), ends);
-        self.ends.push(Reverse((ends, id)));
-    }
-
     /// The leases in order of expiration. Only on the leader.
+    #[cfg(test)]
     pub fn times_left(&self, now: Duration) -> impl Iterator<Item = (i64, Duration)> {
         self.by_time_left().into_iter().filter_map(move |id| Some((id, self.leases[&id].ends?.saturating_sub(now))))
     }

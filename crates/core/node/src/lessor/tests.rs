@@ -150,23 +150,6 @@ fn a_reset_keeps_only_the_leases_of_the_snapshot() {
 }
 
 #[test]
-fn inherited_and_prolonged_ends_replace_the_earlier_ones() {
-    let mut lessor = Lessor::new(None);
-    (1..=4).for_each(|id| lessor.apply(granted(id, 10), at(0)));
-    lessor.take_over([(1, at(20)), (2, at(1)), (3, at(5)), (9, at(1))].into_iter(), at(2), at(100));
-    lessor.prolong_to(at(103));
-    assert_eq!(Vec::from_iter(lessor.times_left(at(100))), [(2, at(3)), (3, at(5)), (4, at(12)), (1, at(20))]);
-    let mut ends = Vec::new();
-    for second in 100..130 {
-        for id in lessor.expired(at(second), 0) {
-            lessor.apply(LeaseChange::Revoked { id }, at(second));
-            ends.push((id, second));
-        }
-    }
-    assert_eq!(ends, [(2, 103), (3, 105), (4, 112), (1, 120)]);
-}
-
-#[test]
 fn a_lease_expires_once_however_many_renewals_it_had() {
     let mut lessor = Lessor::new(None);
     lessor.promote(at(0), at(0));

@@ -5,15 +5,16 @@
 //! lost its quorum notices that within two election timeouts. A new leader, elected at the earliest one election
 //! timeout after the quorum was lost, restarts all leases and extends them by one election timeout. So a lease lives
 //! at least as long as the old leader has promised. (A leader that was elected earlier extends them by two: see
-//! `early_elections`.) `lease_handover` has the rules for a transfer.
+//! `early_elections`.)
+//!
+//! Leases are *paused* from a leader's election until it has applied an entry of its term. Meanwhile none is renewed or
+//! revoked.
 
 use std::time::Duration;
 
 use proto::errors::ClientError;
-use proto::raftpb::Message;
 
 use super::context::Context;
-use super::lease_handover::LeaseHandover;
 use super::proposals::Proposer;
 use super::reads::Reads;
 use super::unapplied_leases::UnappliedLeases;
@@ -29,7 +30,8 @@ const LEASE_CALL_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct Leases {
     lessor: Lessor,
     unapplied: UnappliedLeases,
-    handover: LeaseHandover,
+    /// During the pause: the extension with which the leases have restarted.
+    pause: Option<Duration>,
     /// Requests that wait for the applier, or for the end of a pause.
     waiting: Vec<WaitingCall>,
     /// Requests that wait until a quorum has confirmed the leadership, each with its deadline.
@@ -72,7 +74,7 @@ impl Leases {
         Self {
             lessor,
             unapplied: UnappliedLeases::default(),
-            handover: LeaseHandover::default(),
+            pause: None,
             waiting: Vec::new(),
             unconfirmed: Vec::new(),
             unfinished_scan: None,
@@ -106,7 +108,7 @@ impl Leases {
 
     /// Responds to requests whose index is applied, and expires those that wait too long.
     pub fn check_waiting(&mut self, cx: &mut Context, proposer: &mut Proposer) {
-        self.handover.resume_if_safe(cx, &mut self.lessor);
+        self.end_pause_if_due(cx);
         for waiting in std::mem::take(&mut self.waiting) {
             self.respond_or_wait(cx, proposer, waiting);
         }
@@ -151,7 +153,7 @@ impl Leases {
         if cx.leadership.needs_confirmation() {
             return reads.request_confirmation();
         }
-        if self.handover.is_paused() || cx.core.is_transferring() {
+        if self.pause.is_some() || cx.core.is_transferring() {
             return;
         }
         let expired = self.lessor.expired(cx.now, cx.applied.index);
@@ -189,30 +191,16 @@ impl Leases {
         }
     }
 
-    /// See [`LeaseHandover::attach_times`].
-    pub fn attach_times(&mut self, cx: &Context, message: &mut Message) {
-        self.handover.attach_times(cx, &self.lessor, &mut self.unapplied, message);
-    }
-
-    /// See [`LeaseHandover::step_timeout_now`].
-    pub fn step_timeout_now(&mut self, cx: &mut Context, message: Message) -> bool {
-        self.handover.step_timeout_now(cx, message)
-    }
-
-    /// See [`LeaseHandover::cancel_if_failed`].
-    pub fn cancel_failed_handover(&self, cx: &mut Context) {
-        self.handover.cancel_if_failed(cx);
-    }
-
-    /// See [`LeaseHandover::take_over`].
+    /// Called when this member has become the leader. Restarts all leases, and extends them by `extension`.
     pub fn take_over(&mut self, cx: &Context, extension: Duration) {
-        self.handover.take_over(cx, &mut self.lessor, extension);
+        self.lessor.promote(extension, cx.now);
+        self.pause = Some(extension);
     }
 
     /// Called when this member is no longer the leader. Redirects the waiting requests to the new one.
     pub fn step_down(&mut self, cx: &mut Context) {
         self.lessor.demote();
-        self.handover.step_down();
+        self.pause = None;
         for ticket in self.drain() {
             cx.reply(ticket, NodeResponse::NotLeader { leader: cx.leadership.leader() });
         }
@@ -241,16 +229,22 @@ impl Leases {
         self.lessor = lessor;
     }
 
+    fn end_pause_if_due(&mut self, cx: &Context) {
+        let Some(extension) = self.pause.take_if(|_| cx.has_applied_current_term()) else { return };
+        // As in etcd, the wait for the first entry does not count against a lease. With fast disks it is negligible.
+        if cx.now > cx.leadership.leader_since() + cx.config.heartbeat {
+            self.lessor.promote(extension, cx.now);
+        }
+    }
+
     fn respond_or_wait(&mut self, cx: &mut Context, proposer: &mut Proposer, waiting: WaitingCall) {
         if waiting.awaits_revocation {
             return self.waiting.push(waiting);
         }
         let call = waiting.call;
-        let is_paused = self.handover.is_paused() && call.request == LeaseRequest::Renew;
+        let is_paused = self.pause.is_some() && call.request == LeaseRequest::Renew;
         if waiting.index > cx.applied.index || is_paused {
-            // A transfer may take one election timeout, and then fail.
-            let transfer_time = if self.handover.has_sent_times() { 2 * cx.config.election } else { Duration::ZERO };
-            if cx.now < waiting.deadline + transfer_time {
+            if cx.now < waiting.deadline {
                 return self.waiting.push(waiting);
             }
             return match self.ttl_of_unapplied_lease(cx, call) {
@@ -271,8 +265,7 @@ impl Leases {
     /// If this leader's disk is slow, it applies a grant long after a follower has confirmed that grant to the client. The
     /// lease only begins when the leader applies it, so an earlier renewal can succeed without changing anything.
     fn ttl_of_unapplied_lease(&mut self, cx: &Context, call: LeaseCall) -> Option<i64> {
-        let may_renew =
-            cx.is_current_leader() && !cx.leadership.needs_confirmation() && !self.handover.has_sent_times();
+        let may_renew = cx.is_current_leader() && !cx.leadership.needs_confirmation();
         if call.request != LeaseRequest::Renew || !may_renew || self.lessor.knows(call.lease) {
             return None;
         }

@@ -16,7 +16,6 @@ mod health;
 mod leader_tasks;
 mod leadership;
 mod learner_limit;
-mod lease_handover;
 mod leases;
 mod link_checks;
 mod log_queue;
@@ -311,9 +310,12 @@ impl Node {
                 cx.core.step_peer(message);
             }
             MessageType::MsgTimeoutNow => {
-                let campaigns = self.leases.step_timeout_now(cx, message);
+                let term = cx.core.term();
+                let is_of_term = message.term == term;
+                cx.core.step_peer(message);
+                let campaigns = is_of_term && cx.core.term() == term + 1;
                 if campaigns {
-                    // Unless it has passed on the times, the old leader renews leases until it learns of the election.
+                    // The old leader renews leases until it learns of the election.
                     self.elections.note_requested_campaign();
                 }
             }

@@ -30,11 +30,8 @@ impl Node {
             self.role_changed(change);
         }
         hold_votes(&mut self.cx, &mut work);
-        for message in &mut work.messages {
+        for message in &work.messages {
             assert!(!promises_durability(message), "{:?} would be sent before the sync", message.msg_type());
-            if message.msg_type == MessageType::MsgTimeoutNow as i32 {
-                self.leases.attach_times(&self.cx, message);
-            }
         }
         self.send(work.messages);
         for (id, index) in work.reads {

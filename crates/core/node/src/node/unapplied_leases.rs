@@ -3,7 +3,7 @@
 //! A follower may apply and acknowledge one before the leader does. A later renewal at the leader must agree with that.
 //! Entries are read only when a request about a lease asks, and each only once, so writes cost nothing more.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use prost::Message;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -48,12 +48,6 @@ impl UnappliedLeases {
     pub fn revocation_index(&mut self, lease: i64, core: &RaftCore, applied_index: u64) -> u64 {
         self.read(core, applied_index);
         self.revocations.get(&lease).copied().unwrap_or(0)
-    }
-
-    /// The leases with a revocation after the applied index.
-    pub fn revoked(&mut self, core: &RaftCore, applied_index: u64) -> BTreeSet<i64> {
-        self.read(core, applied_index);
-        self.revocations.iter().filter(|(_, index)| **index > applied_index).map(|(lease, _)| *lease).collect()
     }
 
     /// The TTL of a lease whose grant is committed but not applied, if that grant will succeed and the log doesn't revoke it.

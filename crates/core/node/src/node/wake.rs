@@ -77,7 +77,6 @@ impl Node {
             self.hand_over(target);
         }
         self.link_checks.begin_if_due(&mut self.cx);
-        self.leases.cancel_failed_handover(&mut self.cx);
         self.snapshots.check(&mut self.cx);
         self.conf_changes.check_waiting(&mut self.cx, &mut self.proposer, &self.autopilot);
         self.leases.check_waiting(&mut self.cx, &mut self.proposer);

@@ -1,24 +1,10 @@
-//! How long requests about leases wait, and what becomes of the leases' times in a handover.
+//! How long requests about leases wait, and when a new leader restarts the leases.
 
-use prost::Message as _;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest, LeaseRevokeRequest};
 
 use super::*;
-use crate::{LeaseTime, Ticket};
-
-/// The context of `MsgTimeoutNow`, which members of different releases exchange.
-#[derive(PartialEq, prost::Message)]
-struct PassedTimes {
-    #[prost(int64, repeated, tag = "1")]
-    ids: Vec<i64>,
-    #[prost(uint64, repeated, tag = "2")]
-    millis: Vec<u64>,
-}
-
-fn with_checkpoints() -> Config {
-    Config { lease_checkpoint: true, ..Config::default() }
-}
+use crate::Ticket;
 
 fn renew(cluster: &mut Cluster, lease: i64) -> Ticket {
     cluster.request(|ticket| Event::LeaseKeepAlive { ticket, lease })
@@ -82,8 +68,11 @@ fn no_lease_expires_during_a_transfer_or_a_stop_or_after_the_leadership() {
 
 #[test]
 fn a_long_lease_gets_checkpoints_and_a_renewal_clears_the_last_one() {
-    let mut cluster =
-        Cluster::leader(Config { lease_checkpoint_interval: Duration::from_secs(2), ..with_checkpoints() });
+    let mut cluster = Cluster::leader(Config {
+        lease_checkpoint_interval: Duration::from_secs(2),
+        lease_checkpoint: true,
+        ..Config::default()
+    });
     cluster.grant(7, 60);
     cluster.wait(4200);
     renew(&mut cluster, 7);
@@ -204,25 +193,14 @@ fn an_unapplied_grant_is_renewed_only_if_it_is_committed_and_will_succeed() {
 }
 
 #[test]
-fn an_unapplied_grant_is_not_renewed_after_a_pause_or_a_handover_of_the_times() {
-    let cases: [Setup; 2] = [
-        |cluster| {
-            cluster.silent = vec![2, 3];
-            cluster.suspend(1000);
-        },
-        |cluster| {
-            cluster.lagging = vec![2, 3];
-            cluster.move_leader(2);
-        },
-    ];
-    for setup in cases {
-        let mut cluster = Cluster::leader(with_checkpoints());
-        cluster.is_applying = false;
-        cluster.grant(7, 30);
-        let ticket = renew(&mut cluster, 7);
-        setup(&mut cluster);
-        assert_eq!(cluster.await_reply(ticket).1, failed(ClientError::TimeoutWaitAppliedIndex));
-    }
+fn an_unapplied_grant_is_not_renewed_after_a_pause() {
+    let mut cluster = Cluster::leader(Config::default());
+    cluster.is_applying = false;
+    cluster.grant(7, 30);
+    let ticket = renew(&mut cluster, 7);
+    cluster.silent = vec![2, 3];
+    cluster.suspend(1000);
+    assert_eq!(cluster.await_reply(ticket).1, failed(ClientError::TimeoutWaitAppliedIndex));
 }
 
 #[test]
@@ -267,108 +245,22 @@ fn a_renewal_fails_if_no_quorum_confirms_the_leadership_within_a_request_timeout
     assert_eq!(cluster.await_reply(ticket), (7500, failed(ClientError::NotPrimaryLessor)));
 }
 
-/// The last index and the times in the leader's message to member 2.
-fn passed_times(cluster: &mut Cluster) -> (u64, PassedTimes) {
-    cluster.move_leader(2);
-    let message = cluster.sent(MessageType::MsgTimeoutNow)[0];
-    (message.index, PassedTimes::decode(message.context.clone()).unwrap())
-}
-
-#[test]
-fn a_handover_passes_on_the_times_rounded_up_except_those_of_leases_being_revoked() {
-    let mut cluster = Cluster::leader(with_checkpoints());
-    [(6, 30), (7, 20), (8, 10)].into_iter().for_each(|(id, ttl)| cluster.grant(id, ttl));
-    cluster.wait(1500);
-    cluster.is_applying = false;
-    revoke(&mut cluster, 7);
-    assert_eq!(passed_times(&mut cluster), (9, PassedTimes { ids: vec![8, 6], millis: vec![8501, 28_501] }));
-}
-
-#[test]
-fn a_leader_with_a_fault_passes_on_no_times() {
-    let cases: [(&str, Setup); 5] = [
-        ("a pause", |cluster| cluster.suspend(400)),
-        ("damage", |cluster| cluster.event(Event::Fitness { is_fit: false, successors: Vec::new() })),
-        ("a silent voter", |cluster| {
-            cluster.silent = vec![3];
-            cluster.wait(500);
-        }),
-        ("a hanging disk", |cluster| {
-            cluster.is_syncing = false;
-            cluster.write();
-            cluster.wait(1000);
-        }),
-        ("no applied entry of its term", |cluster| {
-            cluster.follow(2);
-            cluster.is_applying = false;
-            cluster.elect();
-        }),
-    ];
-    for (case, setup) in cases {
-        let mut cluster = Cluster::leader(with_checkpoints());
-        cluster.grant(7, 10);
-        setup(&mut cluster);
-        assert_eq!(passed_times(&mut cluster), (0, PassedTimes::default()), "{case}");
-    }
-}
-
-#[test]
-fn after_a_failed_handover_renewals_wait_for_the_commit_of_one_new_entry() {
-    for (lagging, expected) in
-        [(vec![], (1500, renewed(2))), (vec![2, 3], (3500, failed(ClientError::TimeoutWaitAppliedIndex)))]
-    {
-        let mut cluster = Cluster::leader(with_checkpoints());
-        cluster.grant(7, 2);
-        cluster.wait(500);
-        let (last_index, _) = passed_times(&mut cluster);
-        cluster.lagging = lagging;
-        let (renewal, time) =
-            (renew(&mut cluster, 7), cluster.request(|ticket| Event::LeaseTimeToLive { ticket, lease: 7 }));
-        assert_eq!(
-            cluster.reply(time),
-            Some(NodeResponse::LeaseTimeLeft(Some(LeaseTime { left_secs: 1, granted_secs: 2 })))
-        );
-        assert_eq!(cluster.await_reply(renewal), expected);
-        assert_eq!(cluster.node.status().last_index, last_index + 1, "also, no lease is revoked meanwhile");
-    }
-}
-
 /// A follower with the leases 7, 8 and 9 of 10 s, at time 500.
-fn follower_with_leases(config: Config) -> Cluster {
-    let mut cluster = Cluster::follower(config);
+fn follower_with_leases() -> Cluster {
+    let mut cluster = Cluster::follower(Config::default());
     (7..=9).for_each(|id| cluster.grant(id, 10));
     cluster.wait(500);
     cluster
 }
 
-fn timeout_now(cluster: &Cluster, index: u64) -> Message {
-    let context = PassedTimes { ids: vec![7, 8], millis: vec![1, 4000] }.encode_to_vec().into();
-    Message { index, context, ..cluster.message(MessageType::MsgTimeoutNow, 2) }
-}
-
 #[test]
-fn a_successor_with_the_same_log_inherits_the_times_but_leaves_each_lease_an_election_timeout() {
-    let (inherited, restarted) = ([(7, 1000), (8, 4000), (9, 12_000)], [(7, 12_000), (8, 12_000), (9, 12_000)]);
-    for (config, index, expected) in
-        [(with_checkpoints(), 8, inherited), (with_checkpoints(), 7, restarted), (Config::default(), 8, restarted)]
-    {
-        let mut cluster = follower_with_leases(config);
-        cluster.step(timeout_now(&cluster, index));
-        assert_eq!(millis_left(&cluster), expected);
-    }
-}
-
-#[test]
-fn the_times_hold_only_for_the_election_that_their_message_starts() {
-    let mut cluster = follower_with_leases(with_checkpoints());
-    cluster.silent = vec![2, 3];
-    cluster.step(timeout_now(&cluster, 8));
-    cluster.silent.clear();
-    cluster.elect();
+fn a_successor_extends_the_leases_by_two_election_timeouts_unless_the_request_to_campaign_is_outdated() {
+    let mut cluster = follower_with_leases();
+    cluster.step(cluster.message(MessageType::MsgTimeoutNow, 2));
     assert_eq!(millis_left(&cluster), [(7, 12_000), (8, 12_000), (9, 12_000)]);
 
-    let mut cluster = follower_with_leases(with_checkpoints());
-    cluster.step(Message { term: 1, ..timeout_now(&cluster, 8) });
+    let mut cluster = follower_with_leases();
+    cluster.step(Message { term: 1, ..cluster.message(MessageType::MsgTimeoutNow, 2) });
     cluster.elect();
     assert_eq!(millis_left(&cluster), [(7, 11_000), (8, 11_000), (9, 11_000)], "a message of an earlier term");
 }
@@ -376,7 +268,7 @@ fn the_times_hold_only_for_the_election_that_their_message_starts() {
 #[test]
 fn a_wait_of_more_than_a_heartbeat_for_the_first_entry_does_not_count_against_a_lease() {
     for (wait, left) in [(100, 10_900), (101, 11_000)] {
-        let mut cluster = follower_with_leases(Config::default());
+        let mut cluster = follower_with_leases();
         cluster.is_applying = false;
         cluster.elect();
         cluster.wait(wait);

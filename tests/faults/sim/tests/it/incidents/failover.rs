@@ -32,9 +32,10 @@ fn writes_wait_for_a_late_election() {
     assert!(summary.starts_with("PowerCut among 3"), "{summary}");
 }
 
-/// Hands over every two seconds for eight seconds, and renews only the second of two leases of five. Returns which are left.
-fn leases_after_handovers(checkpoints: Option<Duration>) -> [bool; 2] {
-    let mut scenario = Scenario::new(3, |options| options.lease_checkpoints = checkpoints);
+/// Hands over every two seconds for eight seconds, and renews only the second of two leases of five.
+#[test]
+fn handovers_start_leases_again() {
+    let mut scenario = Scenario::new(3, |options| options.lease_checkpoints = None);
     scenario.pass(3 * ELECTION);
     let leader = scenario.leader();
     (1..=2).for_each(|lease| scenario.grant(leader, lease, 5));
@@ -44,18 +45,7 @@ fn leases_after_handovers(checkpoints: Option<Duration>) -> [bool; 2] {
         scenario.move_leader(follower);
         assert_eq!(scenario.keep_alive(follower, 2), NodeResponse::LeaseRenewed { ttl_secs: Some(5) });
     }
-    [1, 2].map(|lease| scenario.has_lease(lease))
-}
-
-#[test]
-fn handovers_start_leases_again() {
-    assert_eq!(leases_after_handovers(None), [true, true]);
-}
-
-/// The first checkpoint in the log would come much later.
-#[test]
-fn handovers_pass_on_the_time_of_leases_with_checkpoints() {
-    assert_eq!(leases_after_handovers(Some(Duration::from_secs(300))), [false, true]);
+    assert_eq!([1, 2].map(|lease| scenario.has_lease(lease)), [true, true]);
 }
 
 /// A proposal between the order to campaign and the successor's request for votes would make its log too short.
