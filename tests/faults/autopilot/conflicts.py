@@ -126,7 +126,9 @@ def settings_outlast_copies_and_deletions(c: JoiningCluster) -> None:
         expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)
         eventually("the keys show the settings", lambda: settings() == before)
     for words in ("put /quorate/cluster/size 1", "del /quorate/cluster/paused"):
-        expect("has no effect" in c.ctl(*words.split(), at=[1], status=1), True)
+        c.ctl(*words.split(), at=[1])
+        expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)
+        eventually("the write is undone", lambda: settings() == before)
     revision = json.loads(c.ctl("del", "--prefix", "/", "-w", "json", at=[1]))["header"]["revision"]
     c.ctl("compaction", "--physical", str(revision), at=[1])
     expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)

@@ -1,15 +1,13 @@
 //! Reads the cluster's settings from a member's own state.
 
-use autopilot::stored::{self, Change, Record, Resolved, SettingKeys};
+use autopilot::stored::{self, Record, Resolved, SettingKeys};
 use mvcc::Image;
+use proto::mvccpb::KeyValue;
 
-/// The leader undoes a copy or a deletion within a second, so older changes don't matter.
-const CHANGES_PER_KEY_MAX: usize = 16;
 /// The most records of other clusters that are read. A real copy of another cluster's keys never contains more.
 const FOREIGN_RECORDS_MAX: usize = 64;
 
-/// Each member keeps one and reads it often, so that it knows the settings if it leads after their keys were deleted and
-/// compacted.
+/// Each member keeps one and reads it often, so that it knows the settings if it leads after their keys were deleted.
 #[derive(Debug)]
 pub struct SettingsReader {
     cluster_id: u64,
@@ -39,8 +37,8 @@ impl SettingsReader {
 
     /// `keys` must not be older than in an earlier call.
     pub fn read(&mut self, keys: &Image) -> Result<(SettingKeys, Resolved), String> {
-        let changes = self.changes(keys).map_err(|error| error.to_string())?;
-        let settings = SettingKeys::new(self.cluster_id, keys.revision(), changes);
+        let pairs = self.pairs(keys).map_err(|error| error.to_string())?;
+        let settings = SettingKeys::of_range(self.cluster_id, keys.revision(), &pairs);
         if std::mem::take(&mut self.may_be_restored) {
             self.remembered = settings.resolve(None)?.record.map(Record::without_shrinking);
         }
@@ -49,19 +47,11 @@ impl SettingsReader {
         Ok((settings, resolved))
     }
 
-    fn changes(&self, keys: &Image) -> Result<Vec<Change>, mvcc::Error> {
+    fn pairs(&self, keys: &Image) -> Result<Vec<KeyValue>, mvcc::Error> {
         let own = stored::record_key(self.cluster_id);
         let records = keys.keys(stored::RECORDS, stored::RECORDS_END).map(|(key, _)| key);
         let foreign = records.filter(|key| *key != own).take(FOREIGN_RECORDS_MAX);
-        let mut changes = Vec::new();
-        for key in foreign.chain(stored::KEYS).chain([&own[..]]) {
-            for change in keys.changes(key, keys.revision()).take(CHANGES_PER_KEY_MAX) {
-                // The oldest change can only be read at the compacted revision.
-                let readable_at = change.revision.max(keys.compact_revision());
-                let value = keys.get_kv(key, readable_at)?.map(|pair| pair.value.to_vec());
-                changes.push(Change { key: key.to_vec(), revision: change.revision, value });
-            }
-        }
-        Ok(changes)
+        let names = foreign.chain(stored::KEYS).chain([&own[..]]);
+        names.filter_map(|key| keys.get_kv(key, keys.revision()).transpose()).collect()
     }
 }

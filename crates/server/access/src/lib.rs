@@ -6,7 +6,6 @@
 
 pub mod connection;
 mod credentials;
-mod ineffective_settings;
 mod key_rights;
 mod limit_keys;
 mod proposals;
@@ -16,7 +15,6 @@ pub mod table;
 
 pub use auth::Login;
 pub use credentials::Credentials;
-pub use ineffective_settings::refuse_ineffective_setting;
 pub use key_rights::WatchingUser;
 pub use limit_keys::changes_only_settings;
 pub use memory_budget::CallerId;

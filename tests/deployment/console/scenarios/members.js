@@ -81,7 +81,7 @@ export default function () {
     const member = new Member("with-autopilot");
     t.after(() => member.kill());
     await member.start([initialCluster([member]), "--autopilot"]).ready();
-    await member.put("/quorate/cluster/size", "3");
+    execFileSync(join(options.ours, "etcdctl"), [`--endpoints=${member.url}`, "autopilot", "set-size", "3"], { stdio: "pipe" });
     const tab = await Tab.open(t, member);
     await tab.visit("cluster");
     await tab.sees("Waits for a healthy learner: the size is 3");

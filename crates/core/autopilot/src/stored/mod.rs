@@ -2,8 +2,8 @@
 //! them too.
 //!
 //! But ordinary keys also get mirrored, imported, restored and deleted. So the settings in effect are stored in a
-//! *record*, whose key contains the cluster's ID. The module `resolve` finds them in the history of the keys, and
-//! `rewrite` restores the keys to match them.
+//! *record*, whose key contains the cluster's ID. The module `resolve` finds the record in effect, and `rewrite`
+//! restores the keys to match it.
 
 mod resolve;
 mod rewrite;
@@ -12,7 +12,7 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::resolve::{Change, Record, Resolved, SettingKeys};
+pub use self::resolve::{Record, Resolved, SettingKeys};
 pub use self::rewrite::{LeaderFlags, is_rewrite};
 
 pub const PREFIX: &[u8] = b"/quorate/cluster/";
@@ -41,8 +41,7 @@ pub struct Stored {
     /// The voters at the moment when an operator asked for fewer. Healthy voters may be removed as long as no voter
     /// outside this list exists.
     pub shrinks_from: Vec<u64>,
-    /// Whether settings have ever been copied into this cluster. After that, a write to one of [`KEYS`] may be part of
-    /// another copy, so it takes effect only if the record is written too.
+    /// Whether settings have ever been copied into this cluster. Then the ID of another cluster is no sign of a restore.
     pub has_received_copy: bool,
 }
 
@@ -56,11 +55,7 @@ impl Stored {
     /// Takes the value of [`SIZE`] or [`PAUSED`]; `None` is a deletion.
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
         if key == SIZE {
-            let size = value.map(|value| parse_size(&String::from_utf8_lossy(value))).transpose()?;
-            if size != self.size {
-                self.shrinks_from.clear();
-            }
-            self.size = size;
+            self.size = value.map(|value| parse_size(&String::from_utf8_lossy(value))).transpose()?;
         } else if key == PAUSED {
             self.is_paused = value.map(parse_paused).transpose()?.unwrap_or(false);
         }

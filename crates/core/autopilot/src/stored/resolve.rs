@@ -1,32 +1,22 @@
 //! Finds the settings in effect.
 //!
-//! They come from this cluster's newest record. A later write to only the size or only the pause also counts, because
-//! earlier releases of `etcdctl autopilot` change the settings that way. But a copy or a range deletion also touches
-//! the record, the ID or the token. After that, no write counts until the record is written again.
+//! They come from this cluster's newest record: the one in its key, or the one that the member remembers. A write to
+//! any other key of the settings has no effect, and the leader undoes it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use proto::mvccpb::KeyValue;
 use serde::{Deserialize, Serialize};
 
-use super::{ID, KEYS, PAUSED, RECORDS, SIZE, SIZE_MAX, Stored, TOKEN, is_setting, parse_id, record_key};
-
-/// A put or a deletion.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    pub key: Vec<u8>,
-    pub revision: i64,
-    /// `None` for a deletion.
-    pub value: Option<Vec<u8>>,
-}
+use super::{ID, PAUSED, RECORDS, SIZE, SIZE_MAX, Stored, TOKEN, is_setting, parse_id, record_key};
 
 /// The keys of the settings at one revision.
 #[derive(Clone, Debug)]
 pub struct SettingKeys {
     pub(super) cluster_id: u64,
     pub(super) revision: i64,
-    /// In the order of their revisions. The last change of each key is its present state.
-    changes: Vec<Change>,
+    pairs: BTreeMap<Vec<u8>, KeyValue>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,68 +72,44 @@ impl Record {
 }
 
 impl SettingKeys {
-    /// `changes` has at least the last put of each key that exists, and as much history as is known.
-    pub fn new(cluster_id: u64, revision: i64, mut changes: Vec<Change>) -> SettingKeys {
-        changes.retain(|change| is_setting(&change.key));
-        changes.sort_by_key(|change| change.revision);
-        // A key without any change may have been deleted at a revision that is compacted.
-        for key in KEYS.map(<[u8]>::to_vec).into_iter().chain([record_key(cluster_id)]) {
-            if changes.iter().all(|change| change.key != key) {
-                changes.push(Change { key, revision, value: None });
-            }
-        }
-        SettingKeys { cluster_id, revision, changes }
-    }
-
-    /// Builds the keys from the response to a range over [`super::PREFIX`].
+    /// `pairs` are the keys that exist under [`super::PREFIX`].
     pub fn of_range(cluster_id: u64, revision: i64, pairs: &[KeyValue]) -> SettingKeys {
-        let put = |pair: &KeyValue| Change {
-            key: pair.key.to_vec(),
-            revision: pair.mod_revision,
-            value: Some(pair.value.to_vec()),
-        };
-        SettingKeys::new(cluster_id, revision, pairs.iter().map(put).collect())
+        let settings = pairs.iter().filter(|pair| is_setting(&pair.key));
+        SettingKeys { cluster_id, revision, pairs: settings.map(|pair| (pair.key.to_vec(), pair.clone())).collect() }
     }
 
-    /// `remembered` is the record that an earlier call returned. It is used if the record was deleted and the deletion
-    /// was compacted right away.
+    /// `remembered` is the record that an earlier call returned. It is used if the record was deleted, or overwritten
+    /// with an older one.
     pub fn resolve(&self, remembered: Option<&Record>) -> Result<Resolved, String> {
-        let newest = |record: &Record| (record.based_on, Reverse(record.written_at));
+        let present = self.own_record();
         // A member may have ended before its database had the record. It will apply that entry again.
-        let remembered = remembered.filter(|record| record.written_at <= self.revision);
-        match self.own_records().chain(remembered.cloned()).max_by_key(newest) {
-            Some(record) => Ok(Resolved { stored: self.after(&record), record: Some(record) }),
-            None => Ok(Resolved { stored: self.without_record()?, record: None }),
-        }
-    }
-
-    fn own_records(&self) -> impl Iterator<Item = Record> {
-        let key = record_key(self.cluster_id);
-        self.changes.iter().filter(move |change| change.key == key).filter_map(|change| {
-            let record = Record::parse(change.value.as_ref()?).ok()?;
-            // Otherwise the record comes from later revisions that a restore has discarded.
-            (record.based_on < change.revision).then_some(Record { written_at: change.revision, ..record })
-        })
-    }
-
-    fn after(&self, record: &Record) -> Stored {
-        let later = || self.changes.iter().filter(|change| change.revision > record.written_at);
-        let is_disturbance = |change: &&Change| match &change.key[..] {
-            SIZE | PAUSED => false,
-            ID | TOKEN => change.value.is_some() || record.stored.token.is_some(),
-            _ => true,
+        let remembered = remembered.filter(|record| record.written_at <= self.revision).cloned();
+        // If the key has changed, the member may have missed a record in which the operator withdrew a request to shrink.
+        let is_unchanged = |record: &Record| present.as_ref().is_some_and(|it| it.written_at == record.written_at);
+        let remembered =
+            remembered.map(|record| if is_unchanged(&record) { record } else { record.without_shrinking() });
+        let newest = |record: &Record| (record.based_on, Reverse(record.written_at));
+        let Some(record) = present.into_iter().chain(remembered).max_by_key(newest) else {
+            return Ok(Resolved { stored: self.without_record()?, record: None });
         };
-        let disturbed_at = later().find(is_disturbance).map_or(i64::MAX, |change| change.revision);
         let mut stored = record.stored.clone();
-        for change in later().filter(|change| change.revision < disturbed_at && !record.stored.has_received_copy) {
-            // Members of etcd let invalid values through. They change nothing, and are overwritten.
-            let _invalid = stored.set(&change.key, change.value.as_deref());
-        }
-        stored.has_received_copy |= later().filter(is_disturbance).any(|change| change.value.is_some());
-        stored
+        stored.has_received_copy |= self.shows_copy_after(record.written_at);
+        Ok(Resolved { stored, record: Some(record) })
     }
 
-    /// The settings of a cluster that an earlier release has led, or that was restored from a snapshot.
+    fn own_record(&self) -> Option<Record> {
+        let pair = self.pairs.get(&record_key(self.cluster_id))?;
+        let record = Record::parse(&pair.value).ok()?;
+        // Otherwise the record comes from later revisions that a restore has discarded.
+        (record.based_on < pair.mod_revision).then_some(Record { written_at: pair.mod_revision, ..record })
+    }
+
+    /// Only a copy writes an ID, a token or a record without making that the cluster's newest record.
+    fn shows_copy_after(&self, revision: i64) -> bool {
+        self.pairs.values().any(|pair| pair.mod_revision > revision && pair.key != SIZE && pair.key != PAUSED)
+    }
+
+    /// The settings of a cluster that has no record yet, because it was restored or its data is from release 0.1.0.
     fn without_record(&self) -> Result<Stored, String> {
         let mut stored = Stored::default();
         for key in [SIZE, PAUSED] {
@@ -158,7 +124,7 @@ impl SettingKeys {
     }
 
     pub(super) fn value(&self, key: &[u8]) -> Option<&[u8]> {
-        self.changes.iter().rfind(|change| change.key == key)?.value.as_deref()
+        self.pairs.get(key).map(|pair| &pair.value[..])
     }
 
     pub(super) fn has_foreign_id(&self) -> bool {
@@ -168,7 +134,6 @@ impl SettingKeys {
     /// The keys of the records of other clusters.
     pub(super) fn foreign_records(&self) -> impl Iterator<Item = &[u8]> {
         let own = record_key(self.cluster_id);
-        let keys = self.changes.iter().map(|change| &change.key[..]);
-        keys.filter(move |key| key.starts_with(RECORDS) && *key != own && self.value(key).is_some())
+        self.pairs.keys().map(Vec::as_slice).filter(move |key| key.starts_with(RECORDS) && *key != own)
     }
 }

@@ -2,16 +2,17 @@ use std::collections::BTreeMap;
 
 use proto::etcdserverpb::TxnRequest;
 use proto::etcdserverpb::request_op::Request;
+use proto::mvccpb::KeyValue;
 
 use super::*;
 
 type Write = (Vec<u8>, Option<Vec<u8>>);
 
-/// The keys of a cluster with their history, and what its leader remembers.
+/// The keys of a cluster, and what its leader remembers.
 struct Cluster {
     id: u64,
     revision: i64,
-    history: Vec<Change>,
+    keys: BTreeMap<Vec<u8>, KeyValue>,
     remembered: Option<Record>,
     flags: LeaderFlags,
     voters: usize,
@@ -25,7 +26,7 @@ impl Cluster {
             token: format!("token-{id}"),
             ..LeaderFlags::default()
         };
-        Cluster { id, revision: 1, history: Vec::new(), remembered: None, flags, voters: size }
+        Cluster { id, revision: 1, keys: BTreeMap::new(), remembered: None, flags, voters: size }
     }
 
     fn new(id: u64, size: usize) -> Cluster {
@@ -36,10 +37,13 @@ impl Cluster {
 
     fn write(&mut self, writes: impl IntoIterator<Item = Write>) {
         self.revision += 1;
-        let present = self.pairs();
-        // As in the store, the deletion of a missing key is no change.
-        let changes = writes.into_iter().filter(|(key, value)| value.is_some() || present.contains_key(key));
-        self.history.extend(changes.map(|(key, value)| Change { key, revision: self.revision, value }));
+        for (key, value) in writes {
+            self.keys.remove(&key);
+            if let Some(value) = value {
+                let pair = KeyValue { key: key.clone().into(), value: value.into(), ..KeyValue::default() };
+                self.keys.insert(key, KeyValue { mod_revision: self.revision, ..pair });
+            }
+        }
     }
 
     fn put(&mut self, key: &[u8], value: &str) {
@@ -56,23 +60,15 @@ impl Cluster {
     }
 
     fn pairs(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
-        let last: BTreeMap<_, _> =
-            self.history.iter().map(|change| (change.key.clone(), change.value.clone())).collect();
-        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+        self.keys.iter().map(|(key, pair)| (key.clone(), pair.value.to_vec())).collect()
     }
 
     fn delete_all(&mut self) {
         self.write(self.pairs().into_keys().map(|key| (key, None)));
     }
 
-    fn compact(&mut self) {
-        let last: BTreeMap<_, _> = self.history.drain(..).map(|change| (change.key.clone(), change)).collect();
-        self.history = last.into_values().filter(|change| change.value.is_some()).collect();
-        self.history.sort_by_key(|change| change.revision);
-    }
-
     fn read(&mut self) -> (SettingKeys, Resolved) {
-        let keys = SettingKeys::new(self.id, self.revision, self.history.clone());
+        let keys = SettingKeys::of_range(self.id, self.revision, &Vec::from_iter(self.keys.values().cloned()));
         let resolved = keys.resolve(self.remembered.as_ref()).unwrap();
         self.remembered.clone_from(&resolved.record);
         (keys, resolved)
@@ -103,7 +99,7 @@ impl Cluster {
     }
 }
 
-/// Random commands, copies, deletions, compactions and restarts, against what the operator has asked for.
+/// Random commands, copies, deletions, plain writes and restarts, against what the operator has asked for.
 #[test]
 fn only_commands_change_the_settings() {
     for seed in 1..60_u64 {
@@ -132,7 +128,10 @@ fn only_commands_change_the_settings() {
                     }
                 }
                 4 => own.delete_all(),
-                5 => own.compact(),
+                5 => {
+                    own.put(SIZE, "1");
+                    own.write([(PAUSED.to_vec(), (!wanted.1).then(|| "true".into()))]);
+                }
                 6 => export = own.pairs(),
                 7 => {
                     own.repair();
@@ -151,23 +150,6 @@ fn only_commands_change_the_settings() {
             [(ID, "1"), (SIZE, &size), (TOKEN, "token-1")].into_iter().chain(wanted.1.then_some((PAUSED, "true")));
         assert_eq!(pairs, shown.map(|(key, value)| (key.to_vec(), value.into())).collect(), "seed {seed}");
     }
-}
-
-#[test]
-fn the_commands_of_earlier_releases_work_until_settings_are_copied_here() {
-    let mut cluster = Cluster::new(1, 3);
-    cluster.put(PAUSED, "true");
-    cluster.put(SIZE, "5");
-    cluster.delete_all();
-    cluster.remembered = None;
-    assert_eq!(cluster.size_and_pause(), (Some(5), true));
-    cluster.repair();
-    cluster.write([(PAUSED.to_vec(), None)]);
-    assert_eq!(cluster.size_and_pause(), (Some(5), false));
-    cluster.put(ID, "2");
-    cluster.repair();
-    cluster.put(SIZE, "1");
-    assert_eq!(cluster.size_and_pause(), (Some(5), false));
 }
 
 #[test]
@@ -190,7 +172,7 @@ fn a_restored_cluster_has_its_own_token_and_never_fewer_voters() {
     source.command(|stored| stored.is_paused = true);
     for (size_flag, voters, size) in [(None, 3, 3), (Some(3), 1, 3), (None, 1, 1)] {
         let mut restored =
-            Cluster { revision: source.revision, history: source.history.clone(), voters, ..Cluster::empty(2, 1) };
+            Cluster { revision: source.revision, keys: source.keys.clone(), voters, ..Cluster::empty(2, 1) };
         restored.flags.size = size_flag;
         assert_eq!(restored.stored().shrinks_from, [0_u64; 0]);
         restored.repair();
@@ -210,13 +192,13 @@ fn a_cluster_that_is_restored_from_etcd_stores_a_token_only_if_its_members_join_
 }
 
 #[test]
-fn a_confirmation_ends_with_its_purpose_or_with_a_plain_write() {
+fn a_confirmation_ends_with_its_purpose_or_with_the_deletion_of_its_record() {
     let mut cluster = Cluster::new(1, 3);
     cluster.command(|stored| stored.resize(2, vec![1, 2, 3]));
     cluster.repair();
     assert_eq!(cluster.stored().shrinks_from, [1, 2, 3]);
-    cluster.put(SIZE, "1");
-    assert_eq!(cluster.stored().shrinks_from, [0_u64; 0]);
+    cluster.delete_all();
+    assert_eq!(cluster.stored(), Stored { size: Some(2), token: Some("token-1".into()), ..Stored::default() });
     cluster.command(|stored| stored.resize(2, vec![1, 2, 3]));
     cluster.voters = 2;
     cluster.repair();
@@ -234,7 +216,7 @@ fn a_cluster_without_the_flags_gets_no_keys() {
 fn only_a_change_of_the_own_settings_is_a_rewrite() {
     use proto::etcdserverpb::{PutRequest, RequestOp, request_op};
     let paused = Stored { is_paused: true, ..Stored::default() };
-    let mut txn = SettingKeys::new(7, 1, Vec::new()).rewrite(&Resolved::default(), &paused).expect("it is a change");
+    let mut txn = SettingKeys::of_range(7, 1, &[]).rewrite(&Resolved::default(), &paused).expect("it is a change");
     assert_eq!([is_rewrite(&txn, 7), is_rewrite(&txn, 8), is_rewrite(&Default::default(), 7)], [true, false, false]);
     let put = PutRequest { key: "/other".into(), ..PutRequest::default() };
     txn.success.push(RequestOp { request: Some(request_op::Request::RequestPut(put)) });

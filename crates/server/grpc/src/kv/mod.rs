@@ -15,7 +15,7 @@ use self::throttle::Origin;
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
 use crate::call::unary::Reply;
-use access::{Credentials, changes_only_settings, refuse_ineffective_setting};
+use access::{Credentials, changes_only_settings};
 use activity::describe;
 use admission::request::KvRequest;
 use httpserver::ConnectionState;
@@ -192,8 +192,7 @@ impl KvService {
         peer: Arc<ConnectionState>,
     ) -> impl Future<Output = Result<Reply<PutResponse>, Status>> + Send + 'static {
         let began = Instant::now();
-        let credentials = refuse_ineffective_setting(&self.handle, &request.get_ref().key, request.metadata())
-            .and_then(|()| admit(&self.handle, &request));
+        let credentials = admit(&self.handle, &request);
         let request = Box::new(request.into_inner());
         async move {
             let credentials = credentials?;
@@ -216,9 +215,6 @@ impl KvService {
         peer: &Arc<ConnectionState>,
     ) -> Result<Reply<DeleteRangeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        if request.get_ref().range_end.is_empty() {
-            refuse_ineffective_setting(&self.handle, &request.get_ref().key, request.metadata())?;
-        }
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;
         let began = Instant::now();

@@ -7,9 +7,9 @@ use autopilot::stored::{self, Resolved, SettingKeys, Stored};
 use autopilot::{name_of, rank};
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
-use client::{Client, Code, methods};
+use client::{Client, methods};
 use proto::errors::ClientError;
-use proto::etcdserverpb::{DeleteRangeRequest, Member, RangeRequest};
+use proto::etcdserverpb::{Member, RangeRequest};
 use proto::quoratepb::AutopilotStatusRequest;
 use proto::reports::AutopilotStatusResponse;
 
@@ -65,30 +65,9 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
     }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
-        let client = Cluster::new(ctx)?.timed();
-        match change_settings(&client, |stored| stored.is_paused = false).await {
-            Err(error) if error.known() == Some(ClientError::NoSpace) => {
-                if !resume_by_deletion(&client).await? {
-                    return Err(error.into());
-                }
-            }
-            changed => changed?,
-        }
+        change_settings(&Cluster::new(ctx)?.timed(), |stored| stored.is_paused = false).await?;
         print("Resumed\n")
     })
-}
-
-/// Resumes by deleting the key. This is for members that run etcd or earlier releases, whose full database accepts only
-/// deletions. Returns whether that ended the pause, which it does not after settings have been copied in.
-async fn resume_by_deletion(client: &Client) -> Result<bool, client::Error> {
-    let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
-    match client.call(&methods::DELETE_RANGE, request).await {
-        Err(error) if error.code() == Code::FailedPrecondition => return Ok(false),
-        deleted => deleted?,
-    };
-    // The leader may apply the deletion a moment after the member that has answered.
-    tokio::time::sleep(REWRITE_WAIT).await;
-    Ok(!leader_status(client).await.paused)
 }
 
 fn set_size(invocation: &Invocation) -> Result<(), Exit> {
@@ -165,7 +144,11 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
         let is_in_effect = is_valid && stored == resolved.stored;
         let Some(txn) = keys.rewrite(&resolved, &stored).filter(|_| !is_in_effect) else { return Ok(()) };
         match client.call(&methods::TXN, txn).await {
-            Ok(response) if response.succeeded => return Ok(()),
+            Ok(response) if response.succeeded => {
+                // The question makes the leader read the record now, so that it outlasts a deletion right after this command.
+                leader_status(client).await;
+                return Ok(());
+            }
             Ok(_) => {}
             // Above its quota, etcd or Quorate 0.4.0 says so even if it has applied the transaction. The next turn shows that.
             Err(error) if error.known() == Some(ClientError::NoSpace) && !has_met_quota => has_met_quota = true,
