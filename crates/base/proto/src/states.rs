@@ -47,12 +47,8 @@ impl MemberReadiness {
         Some(self.start_obstacle.as_str()).filter(|obstacle| !obstacle.is_empty())
     }
 
-    /// Whether the member has reported its links. If not, `disconnected` may be incomplete.
-    pub fn reported_links(&self) -> bool {
-        self.tells_links
-    }
-
-    /// Whether the member has reported on its data, its free space, large packets, and what its next start needs.
+    /// Whether the member has reported on its links, its data, its free space, and what its next start needs. If not,
+    /// `disconnected` may be incomplete.
     pub fn reported_all_checks(&self) -> bool {
         self.tells_all
     }

@@ -259,7 +259,6 @@ mod tests {
             member: Some(Member { id, name: format!("m{id}"), is_learner: id > voters, ..Member::default() }),
             error: if down.contains(&id) { "down" } else { "" }.to_owned(),
             disconnected: broken.iter().filter(|(from, _)| *from == id).map(|(_, to)| *to).collect(),
-            tells_links: true,
             tells_all: true,
             has_parsed_start_files: true,
             proven_links: (1..=voters + 1).filter(|to| !broken.contains(&(id, *to))).collect(),

@@ -29,9 +29,8 @@ pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
             lossy_links: links_where(|link| link.drops_large_packets),
             proven_links: links_where(|link| link.carries_largest_write),
             has_parsed_start_files: facts.is_some_and(|facts| facts.has_parsed_start_files),
-            tells_links: facts.is_some(),
             start_obstacle: obstacle.unwrap_or_default(),
-            tells_all: facts.is_some_and(|facts| facts.tells_next_start),
+            tells_all: facts.is_some(),
             ..MemberReadiness::new(member.clone(), readiness)
         }
     };
@@ -64,11 +63,10 @@ fn unready_reason(cluster: &Cluster<'_>, id: u64) -> Option<String> {
         // A linearizable read proves a leader, also if the member that asks knows none.
         (_, Some(_)) => None,
         (_, None) if cluster.leader.is_none() || cluster.is_cut_off(id) => Some("it has no leader".to_owned()),
-        // This release tries a read whenever it has a leader. No read means that it found the leader only while it
+        // Quorate tries a read whenever it has a leader. No read means that it found the leader only while it
         // gathered its facts.
-        (_, None) => {
-            (facts.tells_next_start && facts.read.is_none()).then(|| "it had no leader when it was checked".to_owned())
-        }
+        (_, None) => (facts.detail() == Detail::All && facts.read.is_none())
+            .then(|| "it had no leader when it was checked".to_owned()),
     }
 }
 

@@ -26,7 +26,6 @@ fn healthy_with(ids: std::ops::Range<u64>) -> ClusterFacts {
     let facts = |id| MemberFacts {
         id,
         detail: Detail::All as i32,
-        tells_next_start: true,
         has_parsed_start_files: true,
         version: "3.7.5".into(),
         quorate_version: "0.1.0".into(),

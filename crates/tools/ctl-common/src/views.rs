@@ -1,8 +1,7 @@
 //! Chooses among the views that several members have of the cluster's readiness.
 //!
 //! A single view is not enough. A member counts the members that it can't reach as failed, although it may be the
-//! broken one itself. And members that run etcd or earlier releases don't learn everything that members of this release
-//! can report.
+//! broken one itself. And a view that is made for a member of etcd, or by one of release 0.4.0, lacks some of the checks.
 
 use proto::reports::{MemberReadiness, ReadinessResponse};
 
@@ -30,12 +29,12 @@ pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessR
     rows
 }
 
-/// Whether the view comes from a member of this release, which has probed the disks.
+/// Whether the view comes from a member of Quorate, which has probed the disks.
 pub fn is_informed(view: &ReadinessResponse) -> bool {
     own_row(view).is_some()
 }
 
-/// The row in which a member of this release describes itself.
+/// The row in which a member of Quorate describes itself.
 fn own_row(view: &ReadinessResponse) -> Option<&MemberReadiness> {
     let id = view.header?.member_id;
     view.members.iter().find(|row| id_of(row) == Some(id) && row.reported_all_checks())
@@ -75,11 +74,11 @@ mod tests {
     }
 
     #[test]
-    fn a_view_of_this_release_beats_a_more_hopeful_one_of_an_earlier_release() {
-        let mut earlier = view(1, &[]);
-        earlier.members.iter_mut().for_each(|row| row.tells_all = false);
-        assert_eq!([&earlier, &view(1, &[])].map(is_complete), [false, true]);
-        assert_eq!(combine(earlier, [view(2, &[3])].into_iter()), view(2, &[3]).members);
+    fn an_informed_view_beats_a_more_hopeful_one() {
+        let mut hopeful = view(1, &[]);
+        hopeful.members.iter_mut().for_each(|row| row.tells_all = false);
+        assert_eq!([&hopeful, &view(1, &[])].map(is_complete), [false, true]);
+        assert_eq!(combine(hopeful, [view(2, &[3])].into_iter()), view(2, &[3]).members);
     }
 
     #[test]

@@ -627,7 +627,7 @@ pub struct MemberFacts {
     pub conflicts: ::core::option::Option<ConflictFacts>,
     #[prost(message, optional, tag = "26")]
     pub integrity: ::core::option::Option<IntegrityFacts>,
-    /// Both are absent without a leader, and in earlier releases. Recent writes of clients count as an attempt.
+    /// Both are absent without a leader. Recent writes of clients count as an attempt.
     #[prost(message, optional, tag = "27")]
     pub write: ::core::option::Option<Attempt>,
     #[prost(message, optional, tag = "28")]
@@ -666,7 +666,7 @@ pub struct MemberFacts {
     pub write_latency: ::core::option::Option<LatencyFacts>,
     #[prost(message, optional, tag = "41")]
     pub read_latency: ::core::option::Option<LatencyFacts>,
-    /// Whether it has checked its configuration for the next start. Earlier releases only check some files.
+    /// Always true. Only release 0.4.0 reads it, and distrusts the facts without it.
     #[prost(bool, tag = "42")]
     pub tells_next_start: bool,
     /// Why its peer port would accept the certificate of a client. Empty if it would not, or if clients have none.
@@ -1149,13 +1149,10 @@ pub struct MemberReadiness {
     /// The members to which it can't connect, or can't send large packets.
     #[prost(uint64, repeated, tag = "3")]
     pub disconnected: ::prost::alloc::vec::Vec<u64>,
-    /// Whether the member has reported its links. Members that run etcd or earlier releases don't.
-    #[prost(bool, tag = "4")]
-    pub tells_links: bool,
     /// Why it would not start again. Empty if no reason is known.
     #[prost(string, tag = "5")]
     pub start_obstacle: ::prost::alloc::string::String,
-    /// Whether the member has reported on its data, its free space, large packets, and what its next start needs.
+    /// Whether the member has reported on its links, its data, its free space, and what its next start needs. etcd can't.
     #[prost(bool, tag = "6")]
     pub tells_all: bool,
     /// As in MemberFacts.
@@ -1208,10 +1205,9 @@ pub struct MemberReport {
     /// Whether a majority has another list of members than it has.
     #[prost(bool, tag = "14")]
     pub outvoted: bool,
-    /// Earlier releases don't tell.
     #[prost(message, optional, tag = "15")]
     pub links: ::core::option::Option<MemberLinks>,
-    /// Every list of members that it sends later is at least of this index. 0 from earlier releases.
+    /// Every list of members that it sends later is at least of this index.
     #[prost(uint64, tag = "16")]
     pub applied_index: u64,
     /// Whether its data is damaged, gone, or differs from that of the majority.
@@ -1223,7 +1219,7 @@ pub struct MemberReport {
     /// The members that have not had a stream to it for long enough, or whose link has made it hand over not long ago.
     #[prost(uint64, repeated, tag = "19")]
     pub doubtful_links: ::prost::alloc::vec::Vec<u64>,
-    /// A hash of its cluster's ID and of the IDs and roles of its members. 0 from earlier releases.
+    /// A hash of its cluster's ID and of the IDs and roles of its members.
     #[prost(fixed64, tag = "20")]
     pub roles_hash: u64,
     /// Only of a member that writes an archive: its URL, and the entries that the member has put there since it took over.
@@ -1377,7 +1373,7 @@ pub struct IntegrityFacts {
     /// Those of them with committed writes that a snapshot from the leader lacked.
     #[prost(string, repeated, tag = "28")]
     pub diverged: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether it does without the hashes of compactions of members that have digests. Earlier releases don't tell.
+    /// Whether it does without the hashes of compactions of members that have digests.
     #[prost(bool, tag = "29")]
     pub needs_no_hashes: bool,
 }

@@ -3582,14 +3582,6 @@ pub static MESSAGES: &[Message] = &[
                 oneof: None,
             },
             Field {
-                number: 4,
-                name: "tells_links",
-                camel: "tellsLinks",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
                 number: 5,
                 name: "start_obstacle",
                 camel: "startObstacle",

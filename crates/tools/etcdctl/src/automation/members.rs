@@ -193,12 +193,12 @@ impl<'a> Cluster<'a> {
     pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut rows = self.reported_readiness().await?;
         let ids: Vec<u64> = rows.iter().filter_map(|row| Some(row.member.as_ref()?.id)).collect();
-        let unreported = rows.iter_mut().filter(|row| row.is_ready() && !row.reported_links());
+        let unreported = rows.iter_mut().filter(|row| row.is_ready() && !row.reported_all_checks());
         join_all(unreported.map(|row| self.add_links(row, &ids))).await;
         Ok(rows)
     }
 
-    /// Members of etcd and of earlier releases show their connections only in their metrics.
+    /// Members of etcd show their connections only in their metrics.
     async fn add_links(&self, row: &mut MemberReadiness, ids: &[u64]) {
         let Some(member) = &row.member else { return };
         for url in &member.client_urls {
@@ -208,7 +208,6 @@ impl<'a> Cluster<'a> {
             if metrics.member_id() == Some(member.id) {
                 row.disconnected =
                     ids.iter().copied().filter(|id| *id != member.id && !metrics.is_connected(*id)).collect();
-                row.tells_links = true;
                 if metrics.is_release_3_4()
                     && let Some(reason) = self.why_read_hangs(url).await
                 {
@@ -234,7 +233,7 @@ impl<'a> Cluster<'a> {
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         let mut first = self.any_view().await?;
         if !views::is_informed(&first) {
-            // etcd and earlier releases only read. A member whose disk hangs can't apply this entry, so its next read fails.
+            // etcd only reads. A member whose disk hangs can't apply this entry, so its next read fails.
             // The list of alarms changes nothing, and a cluster that refuses it may still be ready.
             let _listed = self.timed().call(&methods::ALARM, AlarmRequest::default()).await;
             first = self.any_view().await?;
