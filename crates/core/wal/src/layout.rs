@@ -87,7 +87,6 @@ names! {
     ARCHIVE_TIMES: Member, "archive-times", Quorate, "the times of changes that are not archived yet";
     MEMBERS_WITHOUT_V2: Member, "members-without-v2", Quorate, "the members that were last seen to run etcd 3.6 or later";
     STARTS: Member, "starts", Quorate, "how the last processes have ended";
-    OLD_REPAIR: Member, "repair", Quorate, "a database that Quorate 0.2.0 has fetched for a repair; a start sets it aside";
     DB: Snap, "db", Etcd, "the database";
     SNAPSHOT: Snap, "*.snap", Etcd, "a snapshot file";
     RECEIVED_DB: Snap, "*.snap.db", Etcd, "a database from another member that waits to be installed";

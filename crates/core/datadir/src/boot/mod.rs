@@ -245,7 +245,6 @@ pub fn boot(options: BootOptions, now: Now) -> Result<BootedMember, BootError> {
     })?;
     let unix_secs = now.unix_millis / 1000;
     stale::remove_temp_files(options.disk.as_ref(), &dir);
-    stale::set_old_repair_aside(options.disk.as_ref(), &dir, unix_secs)?;
     node::replacement::make_room(options.disk.as_ref(), &dir, unix_secs);
     if !has_log {
         refuse_lost_log(&options.disk, &options.data_dir, options.wal_dir.as_deref())?;

@@ -7,7 +7,6 @@ use bolt::Origin;
 use disk::Disk;
 use node::replacement::remove_durably;
 use proto::etcdserverpb::Metadata;
-use wal::aside::{Reason, move_file};
 use wal::layout::{self, Name, Owner, Parent};
 use wal::{LogSpan, MemberDir};
 
@@ -67,22 +66,4 @@ pub(super) fn remove_temp_files(disk: &dyn Disk, dir: &MemberDir) {
                 disk.exists(&temp_path).and_then(|exists| if exists { disk.remove_file(&temp_path) } else { Ok(()) });
         }
     }
-}
-
-/// Quorate 0.2.0 installed a fetched database at its next start. Nothing says which log that database was meant for, so
-/// it is only kept as a precaution. A member that is still damaged fetches another one.
-pub(super) fn set_old_repair_aside(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) -> Result<(), BootError> {
-    let staged = dir.path(layout::OLD_REPAIR);
-    let keep = || {
-        let target = dir.begin_aside(disk, Reason::Overwritten, now_unix_secs)?;
-        [layout::DB, layout::CHECKSUMS]
-            .iter()
-            .try_for_each(|it| move_file(disk, &staged.join(it.text), &target.join(it.text)))
-    };
-    let is_complete = disk.list(&staged).is_ok_and(|names| names.iter().any(|name| layout::SNAPSHOT.matches(name)));
-    if is_complete && let Err(error) = keep() {
-        tracing::warn!(%error, "failed to keep the database that an earlier release has fetched");
-    }
-    let removed = remove_durably(disk, dir, layout::OLD_REPAIR);
-    removed.map(drop).map_err(|source| BootError::Io { what: "cannot remove", path: staged, source })
 }

@@ -12,7 +12,6 @@ use node::{Config, Event};
 use proto::etcdserverpb::Metadata;
 use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::reports::IntegrityFacts;
-use wal::aside::Reason;
 use wal::{LogSpan, MemberDir, layout};
 
 fn dir() -> MemberDir {
@@ -208,19 +207,6 @@ fn a_verdict_ends_with_its_database_but_not_with_damage() {
     run(&older, "other", 70);
     let restore = |disk: &MemDisk| [&dir().snap(), dir().wal()].iter().for_each(|dir| replace_dir(disk, &older, dir));
     assert!(!stands(&restore), "beside another database");
-}
-
-#[test]
-fn a_repair_that_an_earlier_release_has_staged_is_only_kept() {
-    let (disk, older) = used();
-    let staged = dir().path(layout::OLD_REPAIR);
-    write(&disk, &staged.join("db"), &read(&older, &dir().db()));
-    write(&disk, &staged.join("checksums"), &read(&older, &dir().checksums()));
-    write(&disk, &staged.join("0000000000000002-0000000000000fff.snap"), b"");
-    assert_eq!(value_at_start(&disk).unwrap().as_deref(), Some("new69"));
-    let [kept] = &dir().kept(&disk)[..] else { panic!("{:?}", disk.list(dir().data_dir())) };
-    assert_eq!((kept.reason, disk.exists(&staged).unwrap()), (Reason::Overwritten, false));
-    assert_eq!(read(&disk, &kept.path.join("db")), read(&older, &dir().db()));
 }
 
 #[test]

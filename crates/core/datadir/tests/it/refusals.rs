@@ -135,8 +135,7 @@ fn a_lost_entry_stops_the_start_at_any_sign_of_v2_keys() {
 #[test]
 fn a_start_removes_what_an_interrupted_repair_has_left() {
     let disk = five_entries().directory(5, 5);
-    disk.create_dir_all(Path::new("/data/member/repair"), 0o700).unwrap();
-    let leftovers = ["checksums.new", "key-index.new.tmp", "repair/db"].map(|name| format!("/data/member/{name}"));
+    let leftovers = ["checksums.new", "key-index.new.tmp"].map(|name| format!("/data/member/{name}"));
     leftovers.iter().for_each(|path| write(&disk, path, b"half"));
     assert_eq!(boot(&disk).unwrap().notes, []);
     assert!(leftovers.iter().all(|path| !disk.exists(Path::new(path)).unwrap()));

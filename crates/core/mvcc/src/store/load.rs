@@ -108,7 +108,9 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
     let (mut note, noted_entry) = stored.unwrap_or_default();
     let saved = options.index_path.as_ref().and_then(|path| index_file::read(&**disk, path, &file, needs_checksums));
     let ((db, loaded), compacted, current) = match saved {
-        Some(Saved { free, keys, compacted, file: current }) => ((file.resume(&free)?, keys), Some(compacted), current),
+        Some(Saved { free, keys, compacted, file: current }) => {
+            ((file.resume(&free)?, keys), Some(compacted), Some(current))
+        }
         None => match rebuild::while_opening(file, needs_checksums.then_some(&mut note)) {
             Err(error) if error.is_damage() && stored.is_some() => {
                 let file = bolt::LockedFile::open(disk, path, bolt_options)?;

@@ -162,31 +162,3 @@ fn a_start_needs_no_room_for_the_file() {
     assert_eq!(metas(&open(&disk), &keys), expected);
     assert_eq!(disk.list(Path::new("/")).unwrap(), ["db"]);
 }
-
-#[test]
-fn a_file_of_the_first_format_is_loaded() {
-    let disk = MemDisk::new(1);
-    let mut store = Store::open(Arc::new(disk.clone()), Path::new("/db"), Options::default()).unwrap();
-    write(&mut store, &[b"k".to_vec()], 3);
-    let expected = metas(&store, &[b"k".to_vec()]);
-    drop(store);
-    let db = bolt::Db::open(Arc::new(disk.clone()), Path::new("/db"), bolt::Options::default()).unwrap();
-    let free = db.free_pages().unwrap();
-    drop(db);
-    let numbers = |numbers: &[u64]| {
-        let mut bytes = Vec::new();
-        numbers.iter().for_each(|number| prost::encoding::encode_varint(*number, &mut bytes));
-        bytes
-    };
-    let string = |bytes: &[u8]| [&numbers(&[bytes.len() as u64]), bytes].concat();
-    let head = [string(b"quorate key index 1"), string(&free.fingerprint), numbers(&[free.ids.len() as u64])];
-    let key = [numbers(&[1, 0]), string(b"k"), numbers(&[1, 2, 0, 0, 1, 3 * 16 + 11])];
-    let lease = [numbers(&[1]), string(b"k"), numbers(&[-5_i64 as u64])];
-    let block = [head.concat(), numbers(&free.ids), key.concat(), lease.concat()].concat();
-    let header = [block.len() as u32, crc32c::crc32c(&block)].map(u32::to_le_bytes).concat();
-    replace(&disk, INDEX, &[header, block].concat());
-    let mut store = open(&disk);
-    assert!(store.has_loaded_index());
-    assert_eq!(metas(&store, &[b"k".to_vec()]), expected);
-    assert_eq!(store.take_lease_attachments(), [("k".into(), -5)]);
-}

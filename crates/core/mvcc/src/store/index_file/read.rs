@@ -14,16 +14,12 @@ use super::{COMMIT, FORMAT, KEY, KEYS_END, PAGES_PER_CHANGE, Weights, entry, nex
 use crate::index::{Change, Index, OwnedHistory, TreeBuilder};
 use crate::store::rebuild::{IndexBuilder, LoadedKeys};
 
-/// A base alone, which earlier releases wrote when they stopped.
-const FORMAT_1: &[u8] = b"quorate key index 1";
-
 pub struct Saved {
     pub free: FreePages,
     pub keys: LoadedKeys,
     /// The last finished compaction when the base was begun. The index may still have what later ones have removed.
     pub compacted: i64,
-    /// `None` if entries can't be added to it.
-    pub file: Option<OpenFile>,
+    pub file: OpenFile,
 }
 
 /// The content of the file, if it reaches the last commit of `db`. Otherwise the file is removed. That also happens if
@@ -49,11 +45,10 @@ fn outdated() -> io::Error {
 
 fn read_file(disk: &dyn Disk, path: &Path, db: &LockedFile) -> io::Result<Saved> {
     let mut input = BlockReader::new(disk.open(path, Open::Write)?);
-    let saved = match &input.bytes()?[..] {
-        FORMAT => read_items(input, db.fingerprint().map_err(io::Error::other)?)?,
-        FORMAT_1 => read_format_1(input)?,
-        _ => return Err(io::Error::other("the file has the format of another release")),
-    };
+    if input.bytes()? != FORMAT {
+        return Err(io::Error::other("the file has the format of another release"));
+    }
+    let saved = read_items(input, db.fingerprint().map_err(io::Error::other)?)?;
     if db.matches(&saved.free).map_err(io::Error::other)? { Ok(saved) } else { Err(outdated()) }
 }
 
@@ -87,18 +82,8 @@ fn read_items(mut input: BlockReader, fingerprint: Bytes) -> io::Result<Saved> {
     let mut builder = IndexBuilder::on_top_of(LoadedKeys { index, leases: leases.into_iter().collect() });
     let weights = entries.into_iter().map(|entry| entry::apply(&entry, &mut free, &mut builder));
     let weights = Weights { base, entries: weights.sum::<io::Result<u64>>()? };
-    let file = Some(OpenFile { out: input.into_writer()?, weights });
+    let file = OpenFile { out: input.into_writer()?, weights };
     Ok(Saved { free: FreePages { fingerprint, ids: free.iter().collect() }, keys: builder.finish(), compacted, file })
-}
-
-fn read_format_1(mut input: BlockReader) -> io::Result<Saved> {
-    let fingerprint = input.bytes()?;
-    let ids = (0..input.number()?).map(|_| input.number()).collect::<io::Result<_>>()?;
-    let mut keys = KeyReader::default();
-    (0..input.number()?).try_for_each(|_| keys.read(&mut input))?;
-    let keys =
-        LoadedKeys { index: Index::of_sorted(keys.tree), leases: read_leases(&mut input)?.into_iter().collect() };
-    Ok(Saved { free: FreePages { fingerprint, ids }, keys, compacted: i64::MAX, file: None })
 }
 
 fn read_leases(input: &mut BlockReader) -> io::Result<Vec<(Bytes, i64)>> {
