@@ -68,9 +68,9 @@ pub struct Command {
     pub args: PositionalArgs,
     /// Works, but help, completion and suggestions leave it out.
     pub deprecated: bool,
-    /// A new command has a higher generation than its released siblings, so that it does not make their abbreviations
+    /// Whether Quorate has added it to a group that etcd has. It then doesn't make the abbreviations of etcd's commands
     /// ambiguous.
-    pub generation: u8,
+    pub is_addition: bool,
     /// `None` for a group of commands, which prints its help.
     pub run: Option<Run>,
 }
@@ -88,7 +88,7 @@ impl Command {
         subcommands: &[],
         args: PositionalArgs::Any,
         deprecated: false,
-        generation: 0,
+        is_addition: false,
         run: None,
     };
 

@@ -34,13 +34,13 @@ fn unknown(root: &Command, name: &str) -> String {
     text
 }
 
-/// Finds a subcommand by its name, or by a prefix that is unique in the oldest generation that has it.
+/// Finds a subcommand by its name, or by a unique prefix. Additions count only if no other command has that prefix.
 fn subcommand(command: &'static Command, name: &str) -> Option<&'static Command> {
     let exact = command.subcommands.iter().find(|sub| sub.name == name);
     exact.or_else(|| {
         let candidates = command.subcommands.iter().filter(|sub| sub.name.starts_with(name));
-        let oldest = candidates.clone().map(|sub| sub.generation).min()?;
-        let mut matching = candidates.filter(|sub| sub.generation == oldest);
+        let has_only_additions = candidates.clone().all(|sub| sub.is_addition);
+        let mut matching = candidates.filter(|sub| has_only_additions || !sub.is_addition);
         matching.next().filter(|_| matching.next().is_none())
     })
 }

@@ -24,7 +24,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ disconnect --cluster 10.0.0.7",
     flags: FLAGS,
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

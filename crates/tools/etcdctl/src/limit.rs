@@ -85,7 +85,7 @@ pub const COMMAND: Command = Command {
             ..Command::DEFAULT
         },
     ],
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -37,7 +37,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ search -E '^port: 80\\d\\d$' /app/ -w json"
     ),
     flags: FLAGS,
-    generation: 2,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

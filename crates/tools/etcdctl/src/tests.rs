@@ -53,28 +53,6 @@ const OF_ETCD: [(&str, &str); 3] = [
     ("snapshot", "save"),
 ];
 
-/// The groups with their commands of generations 0 and 1. This list never changes.
-const FIRST_RELEASES: [(&str, &str); 14] = [
-    (
-        "",
-        "alarm archive auth autopilot check compaction completion defrag del disconnect doctor downgrade elect endpoint get \
-         help lease limit lock make-mirror member move-leader options put role snapshot top txn usage user version watch",
-    ),
-    ("alarm", "disarm list"),
-    ("archive", "status undelete"),
-    ("auth", "disable enable status"),
-    ("autopilot", "pause resume set-size status"),
-    ("check", "datascale perf"),
-    ("downgrade", "cancel enable validate"),
-    ("endpoint", "hashkv health status"),
-    ("lease", "grant keep-alive list revoke timetolive"),
-    ("limit", "list remove set"),
-    ("member", "add can-stop list promote remove replace update"),
-    ("role", "add delete get grant-permission list revoke-permission"),
-    ("snapshot", "restore save status"),
-    ("user", "add delete get grant-role list passwd revoke-role"),
-];
-
 /// The name of the command that the words lead to, if none of them is left.
 fn found(words: &str) -> Option<&'static str> {
     let (path, rest) = find_command(ETCDCTL.root, words.split_whitespace().map(Vec::from).collect()).ok()?;
@@ -82,13 +60,13 @@ fn found(words: &str) -> Option<&'static str> {
 }
 
 #[test]
-fn new_commands_take_no_abbreviation_from_older_ones() {
-    for (group, names) in OF_ETCD.into_iter().chain(FIRST_RELEASES) {
+fn new_commands_take_no_abbreviation_from_those_of_etcd() {
+    for (group, names) in OF_ETCD {
         for name in names.split(' ') {
             let is_unique = |prefix: &&str| names.split(' ').filter(|other| other.starts_with(prefix)).count() == 1;
             for prefix in (1..name.len()).map(|length| &name[..length]).filter(is_unique) {
                 let words = format!("{group} {prefix}");
-                assert_eq!(found(&words), Some(name), "{words}: a new command needs a `generation`");
+                assert_eq!(found(&words), Some(name), "{words}: a new command needs `is_addition`");
             }
         }
     }

@@ -28,7 +28,7 @@ pub const COMMAND: Command = Command {
     ),
     flags: FLAGS,
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

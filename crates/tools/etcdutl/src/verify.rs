@@ -30,7 +30,7 @@ pub const COMMAND: Command = Command {
     flags: FLAGS,
     args: PositionalArgs::AtMost(0),
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

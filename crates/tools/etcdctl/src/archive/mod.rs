@@ -9,6 +9,6 @@ pub const COMMAND: Command = Command {
     name: "archive",
     short: "Shows the state of the continuous archive, and restores deleted keys from it",
     subcommands: &[status::COMMAND, undelete::COMMAND],
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };

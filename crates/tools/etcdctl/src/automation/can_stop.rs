@@ -23,7 +23,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
     flags: &[WAIT.flag, ALLOW_UNCHECKED.flag],
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -21,6 +21,6 @@ pub const AUTOPILOT: Command = Command {
     name: "autopilot",
     short: "Shows and controls the automatic changes of members and of the leader",
     subcommands: &[status::COMMAND, settings::PAUSE, settings::RESUME, settings::SET_SIZE],
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };

@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command {
            the command also passes during a NOSPACE alarm, and if the cluster has a learner.",
     example: "  @NAME@ member ready && ./restart-one-by-one",
     flags: &[ALLOW_UNCHECKED.flag],
-    generation: 2,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

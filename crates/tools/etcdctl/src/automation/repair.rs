@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command {
            Use it if `doctor` says that a member's data is damaged, or differs from that of the majority. The member fetches\n\
            a verified database, and restarts itself. It keeps its ID and its log. Its old database stays in its data directory.",
     example: "  @NAME@ member repair m2",
-    generation: 3,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

@@ -31,7 +31,7 @@ pub const COMMAND: Command = Command {
               m4 --peer-urls http://10.0.0.4:2380",
     flags: FLAGS,
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

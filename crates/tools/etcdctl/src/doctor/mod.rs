@@ -49,7 +49,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ doctor\n  @NAME@ doctor -w json\n  @NAME@ doctor --bundle report.json",
     flags: FLAGS,
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -33,7 +33,7 @@ pub const COMMAND: Command = Command {
            Most editors add a newline at the end of a file. The command removes it if the value had none.",
     example: concat!("  @NAME@ edit /app/nginx.conf\n", "  EDITOR='code --wait' @NAME@ edit /app/settings.json"),
     flags: FLAGS,
-    generation: 2,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

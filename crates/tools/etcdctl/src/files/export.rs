@@ -42,7 +42,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ export /app/ config/ --replace"
     ),
     flags: FLAGS,
-    generation: 2,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

@@ -47,7 +47,7 @@ pub const COMMAND: Command = Command {
         "  consul kv export app/ | @NAME@ import /app/ - --from-prefix app/"
     ),
     flags: FLAGS,
-    generation: 2,
+    is_addition: true,
     run: Some(run),
     ..Command::DEFAULT
 };

@@ -45,7 +45,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ member compare trial",
     flags: FLAGS,
     run: Some(run),
-    generation: 4,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -48,7 +48,7 @@ pub const COMMAND: Command = Command {
         Command {
             name: "status",
             // etcd 3.6 lacks it, so `snapshot s` saves.
-            generation: 1,
+            is_addition: true,
             args_usage: "<filename>",
             short: "Shows the hash, revision and size of a snapshot file",
             deprecated: true,

@@ -24,7 +24,7 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "service",
     short: "Registers instances of services, and shows their health",
-    generation: 2,
+    is_addition: true,
     subcommands: &[
         register::COMMAND,
         run::COMMAND,

@@ -44,7 +44,7 @@ pub const COMMAND: Command = Command {
     flags: FLAGS,
     args: PositionalArgs::Exactly(0),
     run: Some(run),
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -16,6 +16,6 @@ pub const COMMAND: Command = Command {
            The URL is the members' value of --archive-to: a directory, s3://, gs:// or az://. These commands need no\n\
            running member, and never change the archive.",
     subcommands: &[list::COMMAND, verify::COMMAND, restore::COMMAND, history::GET, history::CHANGES, keygen::COMMAND],
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command {
     name: "audit",
     short: "Checks audit logs and their policies",
     subcommands: &[verify::COMMAND, explain::COMMAND],
-    generation: 1,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

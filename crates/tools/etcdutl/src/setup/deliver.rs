@@ -57,7 +57,6 @@ pub const COMMAND: Command = Command {
     flags: FLAGS,
     args: PositionalArgs::Exactly(1),
     run: Some(run),
-    generation: 4,
     ..Command::DEFAULT
 };
 

@@ -52,7 +52,7 @@ pub const INIT: Command = Command {
               --archive-to s3://backups/prod --archive-env-file archive.env",
     flags: INIT_FLAGS,
     run: Some(init),
-    generation: 2,
+    is_addition: true,
     ..Command::DEFAULT
 };
 
@@ -109,7 +109,7 @@ pub const CLUSTER: Command = Command {
             ..Command::DEFAULT
         },
     ],
-    generation: 2,
+    is_addition: true,
     ..Command::DEFAULT
 };
 

@@ -28,7 +28,6 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ cluster rebuild prod 10.0.0.1 10.0.0.2 10.0.0.3",
     flags: &[SSH_USER.flag],
     run: Some(run),
-    generation: 4,
     ..Command::DEFAULT
 };
 

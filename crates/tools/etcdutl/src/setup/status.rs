@@ -34,7 +34,6 @@ pub const COMMAND: Command = Command {
     flags: &[SSH_USER.flag],
     args: PositionalArgs::Exactly(1),
     run: Some(run),
-    generation: 4,
     ..Command::DEFAULT
 };
 

@@ -23,7 +23,6 @@ pub const COMMAND: Command = Command {
     flags: &[TO_TIME.flag, TO_REVISION.flag, SNAPSHOT_FILE.flag, SCRATCH_DIR.flag, SSH_USER.flag],
     args: PositionalArgs::Exactly(1),
     run: Some(run),
-    generation: 4,
     ..Command::DEFAULT
 };
 
