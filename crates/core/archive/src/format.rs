@@ -153,9 +153,7 @@ pub struct Manifest {
     pub stored_bytes: u64,
     #[prost(uint64, tag = "7")]
     pub(crate) parts: u64,
-    /// Only earlier releases read this when they restore.
-    #[prost(int64, tag = "8")]
-    pub(crate) lease_ttl_secs_min: i64,
+    // Releases up to 0.4.0 have written a number with tag 8, so that tag can't be used again.
     #[prost(bool, tag = "9")]
     pub(crate) lease_checkpoint_persist: bool,
     #[prost(fixed64, tag = "10")]

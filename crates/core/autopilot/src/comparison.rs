@@ -1,6 +1,6 @@
 //! Decides what to do if members have different member lists at the same log index.
 //!
-//! That must never happen, but members that run etcd or earlier releases cause it if their `--max-learners` differ. Two
+//! That must never happen, but members that run etcd cause it if their `--max-learners` differ. Two
 //! lists can have two different majorities, and during a partition both would accept writes.
 
 use std::collections::BTreeMap;

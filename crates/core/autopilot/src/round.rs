@@ -389,7 +389,7 @@ pub fn dead_members(status: &AutopilotStatusResponse) -> Vec<u64> {
     status.members.iter().filter(|member| status.enabled && member.state == DEAD).map(|member| member.id).collect()
 }
 
-/// The members from which a leader with this status has just heard. Earlier releases report only each member's state.
+/// The members from which a leader with this status has just heard. In doubt, a member counts as heard.
 pub fn heard_members(status: &AutopilotStatusResponse) -> Vec<u64> {
     let is_heard = |member: &&MemberHealth| member.heard || ![SILENT, DEAD].contains(&member.state.as_str());
     status.members.iter().filter(is_heard).map(|member| member.id).collect()

@@ -141,7 +141,7 @@ impl Space<'_> {
         let packed_bytes_max =
             total.keys.saturating_mul(RECORD_OVERHEAD_BYTES).saturating_add(total.bytes).saturating_mul(2);
         let unpacked_bytes = self.store.used_bytes - total.history_bytes;
-        // Quorate 0.2.0 neither counts the keys nor repacks.
+        // If there are no keys, their size says nothing about what fills the pages.
         let file_bytes = if total.keys > 0 { packed_bytes_max.min(unpacked_bytes) } else { unpacked_bytes };
         self.percent_of_quota(file_bytes) <= QUOTA_WARNING_PERCENT
     }

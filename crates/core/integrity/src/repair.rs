@@ -57,7 +57,7 @@ pub struct Situation<'a> {
     pub members: &'a [Member],
     /// The facts of the other members that have sent some.
     pub others: &'a [IntegrityFacts],
-    /// The other members that have answered without facts, because they run etcd or an earlier release.
+    /// The other members that have answered without facts, because they run etcd.
     pub ids_without_facts: &'a [u64],
 }
 

@@ -62,7 +62,7 @@ impl HttpConnector for Http {
     }
 }
 
-/// Go's rules. Go lacks `ALL_PROXY`, but earlier releases obey it.
+/// Go's rules, and `ALL_PROXY`, which Go lacks.
 fn proxies(variable: impl Fn(&str) -> Option<String>) -> ProxyPolicy {
     let filled = |name: &str| variable(name).filter(|value| !value.is_empty());
     // The names in lower case are asked last.

@@ -172,7 +172,7 @@ impl PeerClient {
         self.post_if_known(url, "/quorate/checks", body, timeout).await
     }
 
-    /// Returns the response of [`crate::Host::integrity`] at `url`; `None` if it runs etcd or an earlier release.
+    /// Returns the response of [`crate::Host::integrity`] at `url`; `None` if it runs etcd.
     pub async fn integrity(
         &self,
         url: &str,

@@ -109,7 +109,7 @@ pub trait Host: Send + Sync + 'static {
 pub enum WriteProof {
     /// Writes of the last minutes will do, so that the disk may rest.
     Recent,
-    /// It writes now. Earlier releases treat `Fresh` and `Read` like `Recent`.
+    /// It writes now.
     Fresh,
     /// The member that asks has just written. A linearizable read then shows that this member's disk has taken that entry.
     Read,
@@ -139,7 +139,7 @@ pub enum ReportRequest {
     Plain,
     /// The other member is to run the autopilot's rounds too.
     Rounds,
-    /// The other member is to try its links now. Earlier releases ask for this before they let a member stop.
+    /// The other member is to try its links now.
     ProbedLinks,
 }
 

@@ -69,7 +69,7 @@ pub enum StatusError {
     NoLeader,
     #[error("the leader {name} does not answer: {cause}")]
     Unanswered { name: String, cause: Arc<Unanswered> },
-    #[error("the leader {0} runs etcd, or an earlier Quorate")]
+    #[error("the leader {0} runs etcd")]
     Unsupported(String),
     #[error("the leader has just changed")]
     LeaderChanged,

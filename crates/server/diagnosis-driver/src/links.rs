@@ -221,7 +221,7 @@ impl Doctor {
         Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
     }
 
-    /// The report of a member shows a stop signal at once, also in earlier releases. No answer counts as stopping too.
+    /// The report of a member shows a stop signal at once. No answer counts as stopping too.
     pub(crate) async fn is_stopping(&self, member: &Member) -> bool {
         let Ok(url) = self.find(member).await else { return true };
         let report = self.peers.client().report(url, ReportRequest::Plain, 2 * self.timeout()).await;
@@ -245,7 +245,7 @@ impl Doctor {
             Err(RequestError::Status { status: 404, .. }) => {
                 // Only a member that lacks this route is excused. After any other error, the member counts as failed.
                 detail = Detail::Version;
-                "it runs etcd, or an earlier Quorate".to_owned()
+                "it runs etcd".to_owned()
             }
             Err(error) => error.to_string(),
         };

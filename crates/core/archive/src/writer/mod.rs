@@ -86,7 +86,6 @@ pub struct WriterOptions {
     pub policy: Policy,
     /// The size of pieces and of the parts of snapshots before compression. The last entry may exceed it.
     pub object_bytes: usize,
-    pub lease_ttl_secs_min: i64,
     pub lease_checkpoint_persist: bool,
 }
 

@@ -81,7 +81,6 @@ impl Upload {
             stored_bytes: 0,
             parts: 0,
             cluster_id: options.cluster_id,
-            lease_ttl_secs_min: options.lease_ttl_secs_min,
             lease_checkpoint_persist: options.lease_checkpoint_persist,
             author_id: options.member_id,
         });

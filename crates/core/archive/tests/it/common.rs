@@ -157,7 +157,6 @@ impl Cluster {
             member_id: self.marks.len() as u64 + 1,
             policy: Policy { snapshot_interval: Duration::from_secs(100), retention: Duration::from_secs(150) },
             object_bytes: 8 << 10,
-            lease_ttl_secs_min: 2,
             lease_checkpoint_persist: false,
         };
         let (marks, is_leader) = (Marks::default(), self.marks.is_empty());

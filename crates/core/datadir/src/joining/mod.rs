@@ -334,7 +334,7 @@ impl Joiner {
                 "the leader's --max-learners, or a cluster version below 3.6, allows no learner beside {names}"
             )),
             None if !learners.is_empty() => Some(format!(
-                "the --max-learners of a member is unknown, because it runs etcd or an earlier Quorate, or has not \
+                "the --max-learners of a member is unknown, because it runs etcd, or has not \
                  answered, like a learner that was never started; so no learner joins by itself beside {names}. Promote or remove that learner, or upgrade, \
                  start or remove that member"
             )),

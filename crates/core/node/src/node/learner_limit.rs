@@ -1,7 +1,7 @@
 //! Keeps the members from disagreeing about `--max-learners`.
 //!
-//! A current release takes the limit from the entry that adds a learner. etcd and earlier releases use their own flag
-//! instead. The regular comparisons between the members tell which member does what.
+//! Quorate takes the limit from the entry that adds a learner. etcd uses its own flag instead.
+//! The regular comparisons between the members tell which member does what.
 
 use std::collections::{BTreeMap, BTreeSet};
 

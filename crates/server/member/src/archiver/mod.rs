@@ -147,7 +147,6 @@ impl PreparedArchiver {
             member_id: shared.identity.member_id,
             policy: destination.config.policy,
             object_bytes: OBJECT_BYTES,
-            lease_ttl_secs_min: node.lease_ttl_min_secs(),
             lease_checkpoint_persist: node.lease_checkpoint_persist,
         };
         lines::enabled(&shared_state.url, destination.key.as_ref().map(Key::name), config.enable_v2);

@@ -84,7 +84,7 @@ impl Join {
             }
             Ok(page) if page.status() == StatusCode::SERVICE_UNAVAILABLE => return Some((Reply::Empty, None)),
             Err(fault) if !fault.sent => return None,
-            // etcd, an earlier release, or a listener that is only for gRPC.
+            // etcd, or a listener that is only for gRPC.
             Ok(_) | Err(_) => {}
         }
         let client = known.get(&target.address).cloned().or_else(|| self.client_of(target).ok())?;

@@ -42,9 +42,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
                     let donor = donor.map_or_else(|| format!("{:x}", response.donor_id), name_of);
                     return print(&format!("{name} fetches the database of {donor}; `doctor` shows when it is done\n"));
                 }
-                Err(error) if error.code() == Code::Unimplemented => {
-                    "it runs etcd or an earlier Quorate; use `member replace`".to_owned()
-                }
+                Err(error) if error.code() == Code::Unimplemented => "it runs etcd; use `member replace`".to_owned(),
                 Err(error) => error.to_string(),
             };
         }

@@ -193,9 +193,10 @@ async fn ask_etcd(ctx: &Context, endpoint: &str, client: Client) -> Result<Answe
         metrics_page(ctx, endpoint),
     );
     let metrics = Metrics(page.as_deref().unwrap_or_default());
-    let why = if metrics.is_quorate() { "it runs an earlier Quorate" } else { "it runs etcd" };
     let (cluster_id, mut facts) = match status {
-        Ok(status) => (status.header.unwrap_or_default().cluster_id, diagnosis::facts::of_status(&status, why)),
+        Ok(status) => {
+            (status.header.unwrap_or_default().cluster_id, diagnosis::facts::of_status(&status, "it runs etcd"))
+        }
         Err(error) => (0, leaderless(&metrics, &error).ok_or_else(|| error.to_string())?),
     };
     let members = list.map(|list| list.members).unwrap_or_default();

@@ -12,8 +12,7 @@ use diagnosis::facts::is_same;
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{
-    AuthenticateRequest, HashKvRequest, HashKvResponse, LeaseRevokeRequest, Member, MemberListRequest, RangeRequest,
-    StatusRequest,
+    AuthenticateRequest, HashKvRequest, HashKvResponse, Member, MemberListRequest, RangeRequest, StatusRequest,
 };
 use proto::quoratepb::{Attempt, Trial};
 use proto::reports::ClusterFacts;
@@ -176,18 +175,7 @@ async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
 
 /// Commits a log entry that changes nothing, by listing the alarms. Returns the revision.
 async fn commit_entry(client: &Client) -> Result<i64, Error> {
-    let before = applied_index(client).await;
-    let revision = alarms(client).await?.header.unwrap_or_default().revision;
-    let has_applied_entry = before.zip(applied_index(client).await).is_some_and(|(before, after)| after > before);
-    // Earlier releases of Quorate list alarms without a log entry. Revoking a lease always makes an entry, and no lease
-    // has the ID 0.
-    if !has_applied_entry
-        && let Err(error) = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id: 0 }).await
-        && error.known() != Some(ClientError::LeaseNotFound)
-    {
-        return Err(error);
-    }
-    Ok(revision)
+    Ok(alarms(client).await?.header.unwrap_or_default().revision)
 }
 
 async fn applied_index(client: &Client) -> Option<u64> {

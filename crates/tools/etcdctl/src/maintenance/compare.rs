@@ -210,7 +210,7 @@ impl Row<'_> {
         if let Err(why) = &self.sample {
             return Err(Exit::error(format!("cannot read the metrics of {name}: {why}; {SEE_FLAG}")));
         }
-        let missing = || Exit::error(format!("{name} runs etcd or an earlier Quorate, which counts no comparisons"));
+        let missing = || Exit::error(format!("{name} runs etcd, which counts no comparisons"));
         let value = |metric: &str| self.metrics().value(metric).ok_or_else(missing);
         Ok(Comparisons {
             agreed: value("quorate_data_hashes_equal_total")?,

@@ -168,7 +168,7 @@ fn load_list(title: &str, tops: &[&TopResponse], of: fn(&TopResponse) -> &Vec<Lo
     List { title: (title.to_owned(), heads), rows: sums.iter().map(row).collect() }
 }
 
-/// `None` if no member reports holdings, as earlier releases don't.
+/// `None` if no member reports holdings.
 fn holding_list(tops: &[&TopResponse]) -> Option<List> {
     let columns = |[memory, connections, calls, watchers, leases, waiting]: [String; 6]| {
         format!("{memory:>8}{connections:>8}{calls:>8}{watchers:>10}{leases:>8}{waiting:>8}")

@@ -66,7 +66,7 @@ async fn summary(unlimited: &Client, endpoint: &str) -> Result<Summary, Failure>
     })
 }
 
-/// `None` for members of etcd and of earlier releases, which don't compare their data.
+/// `None` for members of etcd, which don't compare their data.
 async fn integrity_of(client: &Client, member_id: u64) -> Option<IntegrityFacts> {
     let client = client.until(Some(Instant::now() + DIAGNOSIS_TIMEOUT));
     let cluster = client.call(&methods::DIAGNOSE, DiagnoseRequest {}).await.ok()?.facts?;

@@ -152,7 +152,6 @@ impl Simulation {
                 member_id: booted.member_id,
                 policy: archiving.policy,
                 object_bytes: archiving.object_bytes,
-                lease_ttl_secs_min: node::Config::default().lease_ttl_min_secs(),
                 lease_checkpoint_persist: self.options.persist_checkpoints,
             };
             let marks = Marks::default();
