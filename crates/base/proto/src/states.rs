@@ -5,8 +5,7 @@
 
 use crate::calls::ARCHIVE_LEFT_BEHIND;
 use crate::etcdserverpb::Member;
-use crate::quoratepb::{ArchiveStatusResponse, Attempt};
-use crate::reports::{LinkFacts, MemberReadiness};
+use crate::quoratepb::{ArchiveStatusResponse, Attempt, LinkFacts, MemberReadiness};
 
 /// An archive that is further behind has a problem.
 const ARCHIVE_LAG_MS_MAX: i64 = 60_000;

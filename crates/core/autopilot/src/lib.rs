@@ -21,7 +21,7 @@ mod vacancy;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::reports::{MemberReadiness, MemberReport};
+use proto::quoratepb::{MemberReadiness, MemberReport};
 use proto::states::Readiness;
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 pub use vacancy::Vacancy;

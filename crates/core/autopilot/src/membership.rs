@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 
 use crate::{Decision, MemberView, Options, Step, rank, readiness, seconds};
 

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use proto::etcdserverpb::Member;
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 use proto::states::Readiness;
 
 use crate::{majority, name_of};

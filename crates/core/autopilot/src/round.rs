@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::reports::{AutopilotStatusResponse, MemberHealth, MemberReport};
+use proto::quoratepb::{AutopilotStatusResponse, MemberHealth, MemberReport};
 
 use crate::leadership::Leadership;
 use crate::membership::Membership;

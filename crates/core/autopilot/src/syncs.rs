@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use proto::reports::MemberReport;
+use proto::quoratepb::MemberReport;
 
 const SAMPLES_MAX: usize = 15;
 const SAMPLES_MIN: usize = 8;

@@ -2,8 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::MemberLinks;
-use proto::reports::MemberReport;
+use proto::quoratepb::{MemberLinks, MemberReport};
 
 use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
 use crate::comparison::Standing::{Disputed, Outvoted, Trusted};

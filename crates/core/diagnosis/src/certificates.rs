@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::quoratepb::{CertificateFacts, Finding};
-use proto::reports::link_facts::Cause;
-use proto::reports::{LinkFacts, MemberFacts};
+use proto::quoratepb::link_facts::Cause;
+use proto::quoratepb::{CertificateFacts, Finding, LinkFacts, MemberFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, critical, shown, span, warning};

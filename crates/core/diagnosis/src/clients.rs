@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::quoratepb::{Finding, LatencyFacts};
-use proto::reports::Episode;
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
+use proto::quoratepb::{Episode, Finding, LatencyFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, shell_word, shown, span, warning};

@@ -1,10 +1,11 @@
 //! Conclusions from the facts that all rules share: which members run, which one leads, and which are cut off.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member};
-use proto::quoratepb::{Attempt, FailedEndpoint, SizeFacts, Trial};
-use proto::reports::link_facts::Cause;
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, IntegrityFacts, LinkFacts, MemberFacts};
+use proto::quoratepb::link_facts::Cause;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{
+    Attempt, ClusterFacts, FailedEndpoint, IntegrityFacts, LinkFacts, MemberFacts, SizeFacts, Trial,
+};
 use proto::states::Readiness;
 
 use crate::facts::OTHER_CLUSTER;

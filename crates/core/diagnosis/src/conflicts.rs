@@ -1,8 +1,8 @@
 //! Member lists that differ, a second cluster at the same addresses, steps that the autopilot has given up, and
 //! authentication that is wanted but off.
 
+use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ConflictFacts, Finding, Trial};
-use proto::reports::member_facts::Detail;
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, critical, shown, warning};

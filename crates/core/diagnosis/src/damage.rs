@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use integrity::repair::can_donate;
-use proto::quoratepb::Finding;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::{Finding, IntegrityFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, span, warning};

@@ -2,9 +2,8 @@
 
 use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED};
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
-use proto::quoratepb::StoreFacts;
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, MemberFacts};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
 
 /// A status does not say how long entries have waited, so count them instead. A member that is this many entries behind
 /// refuses requests.

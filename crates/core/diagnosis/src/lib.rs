@@ -32,9 +32,8 @@ use std::collections::BTreeMap;
 
 use cluster::Cluster;
 pub use finding::shell_word;
-use proto::quoratepb::{Diagnosis, Finding};
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, MemberReadiness};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, Diagnosis, Finding, MemberReadiness};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.

@@ -1,8 +1,7 @@
 //! Links that are broken or slow, client URLs that don't work, and clocks that differ.
 
-use proto::quoratepb::{FailedEndpoint, Finding};
-use proto::reports::LinkFacts;
-use proto::reports::link_facts::Cause;
+use proto::quoratepb::link_facts::Cause;
+use proto::quoratepb::{FailedEndpoint, Finding, LinkFacts};
 
 use crate::certificates::refusal_of;
 use crate::cluster::Cluster;

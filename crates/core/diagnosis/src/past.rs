@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto::quoratepb::Finding;
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, span, warning};

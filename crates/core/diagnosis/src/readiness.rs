@@ -1,8 +1,8 @@
 //! Which members the cluster can count on, and which would start again. [`autopilot::readiness`] draws the conclusions.
 
 use proto::etcdserverpb::{AlarmType, Member};
-use proto::reports::member_facts::Detail;
-use proto::reports::{LinkFacts, MemberFacts, MemberReadiness};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{LinkFacts, MemberFacts, MemberReadiness};
 use proto::states::Readiness;
 
 use crate::cluster::{Cluster, Request};

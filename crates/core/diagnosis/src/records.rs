@@ -1,8 +1,7 @@
 //! The archive and the audit log.
 
 use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_NOT_SHARED};
-use proto::quoratepb::{ArchiveStatusResponse, Finding};
-use proto::reports::MemberFacts;
+use proto::quoratepb::{ArchiveStatusResponse, Finding, MemberFacts};
 use proto::states::ArchiveProblem;
 
 use crate::cluster::Cluster;

@@ -2,8 +2,7 @@
 //! known cause, so a cluster with an unknown fault does not look healthy.
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{Attempt, Diagnosis, FailedEndpoint, Finding, Trial};
-use proto::reports::ClusterFacts;
+use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding, Trial};
 
 use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};

@@ -1,8 +1,7 @@
 //! The members' episodes of one kind, as the rules about the past read them.
 
-use proto::quoratepb::Finding;
-use proto::reports::episode::Kind;
-use proto::reports::{Episode, MemberFacts};
+use proto::quoratepb::episode::Kind;
+use proto::quoratepb::{Episode, Finding, MemberFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, span};

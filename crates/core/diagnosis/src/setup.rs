@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use proto::quoratepb::{Finding, UnusableFile};
-use proto::reports::MemberFacts;
-use proto::reports::member_facts::Detail;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{Finding, MemberFacts, UnusableFile};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, critical, shown, warning};

@@ -1,9 +1,8 @@
 //! Alarms, the size of the database, and the disks.
 
 use proto::etcdserverpb::AlarmType;
-use proto::quoratepb::{DiskFacts, Finding, StoreFacts};
-use proto::reports::MemberFacts;
-use proto::reports::member_facts::Detail;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{DiskFacts, Finding, MemberFacts, StoreFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, size, span, warning};

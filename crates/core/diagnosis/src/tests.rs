@@ -1,8 +1,8 @@
 use autopilot::readiness::Unchecked;
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, StatusResponse};
+use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, Episode, IntegrityFacts, LinkFacts, MemberFacts, episode, link_facts};
+use proto::quoratepb::{ClusterFacts, Episode, IntegrityFacts, LinkFacts, MemberFacts, episode, link_facts};
 
 use super::{diagnose, facts, shell_word};
 

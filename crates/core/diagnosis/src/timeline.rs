@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use proto::reports::Episode;
-use proto::reports::episode::Kind;
+use proto::quoratepb::Episode;
+use proto::quoratepb::episode::Kind;
 
 /// How long an episode is remembered after its end.
 pub const MEMORY: Duration = Duration::from_secs(15 * 60);

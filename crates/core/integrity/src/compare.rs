@@ -1,7 +1,6 @@
 //! Compares two members. `None` always means that they could not be compared.
 
-use proto::quoratepb::{CompactionHash, StateDigest};
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::{CompactionHash, IntegrityFacts, StateDigest};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {

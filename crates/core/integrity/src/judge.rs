@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 use crate::compare::{Outcome, by_digests, by_hashes};
 

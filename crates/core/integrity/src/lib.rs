@@ -9,7 +9,7 @@ mod senders;
 #[cfg(test)]
 mod tests;
 
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 pub use compare::is_hash_equal;
 pub use judge::{Judge, Verdict};

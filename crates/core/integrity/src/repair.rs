@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 use crate::{applied_index, is_fit};
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 use crate::repair::Situation;
 use crate::{Judge, is_fit, is_outvoted, may_differ};

@@ -4,8 +4,7 @@ mod verdicts;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{CompactionHash, StateDigest};
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::{CompactionHash, IntegrityFacts, StateDigest};
 
 use crate::repair::{Obstacle, Situation};
 use crate::{Judge, Senders, Verdict};

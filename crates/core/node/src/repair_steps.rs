@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use disk::Disk;
 use mvcc::EntryId;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 use state::StateOptions;
 use wal::MemberDir;
 use wal::aside::Reason;

@@ -7,7 +7,7 @@ use bolt::Origin;
 use disk::{Disk, Open};
 use integrity::Judge;
 use prost::Message;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 use wal::{MemberDir, layout};
 
 /// What a member has found out about the database that is now in its directory.

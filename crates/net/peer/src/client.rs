@@ -11,10 +11,8 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, InvalidHeaderValue}
 use http::{HeaderMap, Method, Response, StatusCode};
 use prost::Message;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::IntegrityRequest;
-use proto::reports::IntegrityResponse;
-use proto::reports::MemberReport;
-use proto::reports::link_facts::Cause;
+use proto::quoratepb::link_facts::Cause;
+use proto::quoratepb::{IntegrityRequest, IntegrityResponse, MemberReport};
 use state::Version;
 
 use crate::config::{Dialing, Identity};

@@ -3,7 +3,7 @@
 use crate::AutopilotDriver;
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 use proto::states::Readiness;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

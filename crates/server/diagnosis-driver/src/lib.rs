@@ -31,10 +31,11 @@ use member::handle::MemberHandle;
 use nonpoison::{Mutex, MutexGuard};
 use peer::WriteProof;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::Trial;
-use proto::quoratepb::{Attempt, CertificateFacts, ConflictFacts, ServiceFacts, Setting, SizeFacts};
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, LinkFacts, MemberFacts, MemberReadiness};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{
+    Attempt, CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, MemberReadiness, ServiceFacts,
+    Setting, SizeFacts, Trial,
+};
 use runtime::latest::Latest;
 use starts::StartRecord;
 use std::sync::{Arc, OnceLock};

@@ -8,9 +8,8 @@ use nonpoison::Mutex;
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::Attempt;
-use proto::reports::member_facts::Detail;
-use proto::reports::{LinkFacts, MemberFacts};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{Attempt, LinkFacts, MemberFacts};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 

@@ -9,10 +9,9 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use peer::WriteProof;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{DiskFacts, StoreFacts};
-use proto::reports::episode::Kind;
-use proto::reports::member_facts::Detail;
-use proto::reports::{IntegrityFacts, MemberFacts};
+use proto::quoratepb::episode::Kind;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{DiskFacts, IntegrityFacts, MemberFacts, StoreFacts};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The history is counted in a store above a quarter of its quota, or above this.

@@ -3,9 +3,8 @@
 use crate::Doctor;
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use peer::WriteProof;
-use proto::quoratepb::Trial;
-use proto::reports::MemberReadiness;
-use proto::reports::member_facts::Detail;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{MemberReadiness, Trial};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

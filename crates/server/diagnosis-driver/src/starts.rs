@@ -5,8 +5,8 @@
 //! or writing it are ignored.
 
 use diagnosis::timeline::MEMORY;
-use proto::reports::Episode;
-use proto::reports::episode::Kind;
+use proto::quoratepb::Episode;
+use proto::quoratepb::episode::Kind;
 use std::path::PathBuf;
 use std::time::Duration;
 

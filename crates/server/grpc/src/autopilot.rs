@@ -8,8 +8,7 @@ use member::handle::MemberHandle;
 use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::ResponseHeader;
-use proto::quoratepb::{AutopilotStatusRequest, ReadinessRequest};
-use proto::reports::{AutopilotStatusResponse, ReadinessResponse};
+use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse, ReadinessRequest, ReadinessResponse};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use member::handle::MemberHandle;
 use proto::etcdserverpb::WatchCreateRequest;
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
 use std::time::{Duration, Instant};
 
 /// No proxy has a shorter timeout for idle connections.

@@ -12,7 +12,7 @@ use integrity::repair::{DAY, Obstacle, REPAIRS_PER_DAY_MAX};
 use node::repair::{StagedDb, reason_to_keep_offline};
 use peer::Dialing;
 use proto::etcdserverpb::Member;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 use runtime::service_manager::StartTimeoutExtension;
 use telemetry::logging;
 use wal::aside::Reason;

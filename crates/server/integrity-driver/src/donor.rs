@@ -9,8 +9,7 @@ use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
 use prost::Message;
-use proto::quoratepb::{DatabaseRequest, IntegrityRequest};
-use proto::reports::IntegrityResponse;
+use proto::quoratepb::{DatabaseRequest, IntegrityRequest, IntegrityResponse};
 use tokio::sync::Mutex;
 
 use crate::IntegrityDriver;

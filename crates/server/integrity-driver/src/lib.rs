@@ -31,7 +31,7 @@ use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::verdict;
 use nonpoison::Mutex;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::{MemberDir, WalError};
 

@@ -7,9 +7,7 @@ use futures_util::future::join_all;
 use integrity::repair::Situation;
 use peer::{Dialing, PeerClient, RequestError};
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{DatabaseRequest, IntegrityRequest};
-use proto::reports::IntegrityFacts;
-use proto::reports::IntegrityResponse;
+use proto::quoratepb::{DatabaseRequest, IntegrityFacts, IntegrityRequest, IntegrityResponse};
 
 pub(crate) struct Peers {
     pub client: PeerClient,

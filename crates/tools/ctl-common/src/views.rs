@@ -3,7 +3,7 @@
 //! A single view is not enough. A member counts the members that it can't reach as failed, although it may be the
 //! broken one itself. And a view that is made for a member of etcd, or by one of release 0.4.0, lacks some of the checks.
 
-use proto::reports::{MemberReadiness, ReadinessResponse};
+use proto::quoratepb::{MemberReadiness, ReadinessResponse};
 
 /// Whether no other member can know more.
 pub fn is_complete(view: &ReadinessResponse) -> bool {

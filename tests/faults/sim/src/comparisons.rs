@@ -12,7 +12,7 @@ use integrity::{Admission, Senders};
 use node::Event;
 use node::verdict::{self, Keeper};
 use proto::etcdserverpb::Member;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::member_dir;

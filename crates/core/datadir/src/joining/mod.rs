@@ -21,7 +21,7 @@ use std::time::Duration;
 use autopilot::stored::Stored;
 use autopilot::{Options, name_of};
 use proto::etcdserverpb::Member;
-use proto::reports::AutopilotStatusResponse;
+use proto::quoratepb::AutopilotStatusResponse;
 use serde::{Deserialize, Serialize};
 
 pub use self::founding::{Founder, Founding};

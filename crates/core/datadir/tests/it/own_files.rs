@@ -10,8 +10,8 @@ use disk::{Disk, MemDisk, Open};
 use node::verdict::{self, Verdict};
 use node::{Config, Event};
 use proto::etcdserverpb::Metadata;
+use proto::quoratepb::IntegrityFacts;
 use proto::raftpb::{ConfChange, ConfChangeType};
-use proto::reports::IntegrityFacts;
 use wal::{LogSpan, MemberDir, layout};
 
 fn dir() -> MemberDir {

@@ -8,8 +8,8 @@ use disk::{Disk, MemDisk};
 use node::SnapshotTo;
 use node::repair::{RepairError, StagedDb, Staging, reason_to_keep_offline};
 use node::repair_steps::{self, Step};
+use proto::quoratepb::IntegrityFacts;
 use proto::raftpb::{HardState, Message, Snapshot};
-use proto::reports::IntegrityFacts;
 use wal::aside::{KEPT_MAX, Reason};
 
 use crate::common::{Member, config, options};

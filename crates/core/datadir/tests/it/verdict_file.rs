@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use disk::{Disk, Fault, MemDisk, Operation};
 use node::verdict::{self, Keeper, Verdict};
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 
 use crate::crafted::*;
 use crate::tools::{read, write};

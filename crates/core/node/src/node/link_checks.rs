@@ -65,7 +65,7 @@ impl LinkChecks {
         Some(target)
     }
 
-    /// The value of [`proto::reports::MemberReport::doubtful_links`].
+    /// The value of [`proto::quoratepb::MemberReport::doubtful_links`].
     pub fn doubtful_links(&self, cx: &Context) -> Vec<u64> {
         let is_steady = |id: &u64| cx.peers.stream(*id).is_some_and(|stream| stream.is_open && is_settled(cx, stream));
         let was_broken = |id: &u64| self.broken.contains(id) && !self.backoff.has_passed(cx.now);

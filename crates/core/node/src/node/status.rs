@@ -1,8 +1,7 @@
 //! What the node tells about itself. Nothing here changes it.
 
 use autopilot::comparison::Standing;
-use proto::quoratepb::MemberLinks;
-use proto::reports::MemberReport;
+use proto::quoratepb::{MemberLinks, MemberReport};
 
 use super::Node;
 use crate::action::Role;

@@ -16,7 +16,7 @@ use hyper::header::HOST;
 use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use nonpoison::Mutex;
-use proto::reports::link_facts::Cause;
+use proto::quoratepb::link_facts::Cause;
 use tls::RefusedCertificate;
 use tokio::time::Instant;
 

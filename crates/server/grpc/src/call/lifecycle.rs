@@ -11,7 +11,7 @@ use httpserver::ConnectionState;
 use memory_budget::Charge;
 use proto::calls::{Flow, Method};
 use proto::quoratepb::SlowRequest;
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::logging::{self, lines::Caller};

@@ -14,7 +14,7 @@ use futures_util::stream::{FuturesOrdered, StreamExt};
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
 use state::auth::Access;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

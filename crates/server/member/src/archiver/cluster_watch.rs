@@ -8,7 +8,7 @@ use archive::Run;
 use futures_util::future::join_all;
 use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::Member;
-use proto::reports::MemberReport;
+use proto::quoratepb::MemberReport;
 use telemetry::logging::lines::archive as lines;
 
 use super::SharedArchiveState;

@@ -12,7 +12,7 @@ use member::active_calls::ActiveCalls;
 use member::context::MemberContext;
 use memory_budget::Ledger;
 use netio::{Accepted, Stream};
-use proto::reports::episode::Kind;
+use proto::quoratepb::episode::Kind;
 use sockets::listen::{ConnectionLimits, Listening, open_files};
 use sockets::security::TlsListener;
 use std::net::SocketAddr;

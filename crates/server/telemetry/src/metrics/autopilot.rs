@@ -1,7 +1,6 @@
 //! The metrics of the autopilot and of `--join`.
 
-use proto::quoratepb::ConflictFacts;
-use proto::reports::MemberHealth;
+use proto::quoratepb::{ConflictFacts, MemberHealth};
 
 use super::Page;
 use super::text::{self, MetricType, label};

@@ -1,7 +1,7 @@
 //! Samples of what has gone wrong for clients, on their way from the client threads to the diagnosis.
 
 use nonpoison::Mutex;
-use proto::reports::Episode;
+use proto::quoratepb::Episode;
 
 /// For each kind, between two calls of [`ClientEpisodes::take`].
 const SAMPLES_MAX: usize = 8;
@@ -11,7 +11,7 @@ pub struct ClientEpisodes(Mutex<Vec<Episode>>);
 
 impl ClientEpisodes {
     /// `describe` is called only if the sample is kept.
-    pub fn note(&self, kind: proto::reports::episode::Kind, describe: impl FnOnce(&mut Episode)) {
+    pub fn note(&self, kind: proto::quoratepb::episode::Kind, describe: impl FnOnce(&mut Episode)) {
         // A flood of refusals must not make threads wait for each other.
         let Some(mut samples) = self.0.try_lock() else { return };
         if samples.iter().filter(|sample| sample.kind == kind as i32).count() < SAMPLES_MAX {

@@ -14,8 +14,7 @@ use proto::etcdserverpb::{
     AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, RangeRequest, ResponseHeader,
     StatusRequest,
 };
-use proto::quoratepb::ReadinessRequest;
-use proto::reports::{MemberReadiness, ReadinessResponse};
+use proto::quoratepb::{MemberReadiness, ReadinessRequest, ReadinessResponse};
 use proto::states::Readiness;
 
 use crate::context::Context;

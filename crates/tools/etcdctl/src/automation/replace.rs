@@ -8,7 +8,7 @@ use cli::{Command, Invocation, print};
 use client::methods;
 use gotext::{Url, quote};
 use proto::etcdserverpb::{Member, MemberAddRequest, MemberPromoteRequest};
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 
 use super::members::{Cluster, Halt, WAIT, find, persist};
 use crate::context;

@@ -10,8 +10,7 @@ use cli::{Command, Invocation, print};
 use client::{Client, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{Member, RangeRequest};
-use proto::quoratepb::AutopilotStatusRequest;
-use proto::reports::AutopilotStatusResponse;
+use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
 
 use super::members::{Cluster, Halt, WAIT, persist};
 use crate::context::{self, Context};

@@ -7,8 +7,7 @@ use cli::{Command, Invocation, print};
 use client::{Code, Error, methods};
 use ctl_common::archive::wants_json;
 use ctl_common::print::draw_table;
-use proto::quoratepb::AutopilotStatusRequest;
-use proto::reports::{AutopilotStatusResponse, MemberHealth};
+use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse, MemberHealth};
 use serde_json::{Value, json};
 
 use super::members::Cluster;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::StatusRequest;
-use proto::reports::DiagnoseResponse;
+use proto::quoratepb::DiagnoseResponse;
 use serde_json::{Value, json};
 
 use super::endpoint::{Answer, metrics_page};

@@ -6,9 +6,8 @@ use client::{Client, Code, Error, http1, methods};
 use diagnosis::facts::LOGIN_TIMEOUT;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{MemberListRequest, StatusRequest};
-use proto::quoratepb::{Attempt, DiagnoseRequest};
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, MemberFacts};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{Attempt, ClusterFacts, DiagnoseRequest, MemberFacts};
 
 use super::etcd_metrics::Metrics;
 use crate::context::Context;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proto::etcdserverpb::Member;
-use proto::reports::{LinkFacts, MemberFacts};
+use proto::quoratepb::{LinkFacts, MemberFacts};
 
 /// Empty if the page could not be read.
 pub struct Metrics<'a>(pub &'a str);

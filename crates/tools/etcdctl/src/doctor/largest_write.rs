@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use client::methods;
-use proto::quoratepb::ReadinessRequest;
-use proto::reports::ClusterFacts;
-use proto::reports::member_facts::Detail;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, ReadinessRequest};
 use tokio::time::Instant;
 
 use super::endpoint::Answer;

@@ -4,9 +4,8 @@
 use cli::exit::Exit;
 use diagnosis::facts::{LOGIN_TIMEOUT, is_same};
 use futures_util::future::join_all;
-use proto::quoratepb::{Diagnosis, FailedEndpoint, Trial};
-use proto::reports::member_facts::Detail;
-use proto::reports::{ClusterFacts, MemberFacts};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts, Trial};
 
 use super::endpoint::{self, Answer};
 use crate::context::Context;

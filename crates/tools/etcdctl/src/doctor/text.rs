@@ -1,8 +1,7 @@
 //! The diagnosis for a terminal.
 
 use ctl_common::print::cell;
-use proto::quoratepb::{Diagnosis, Finding};
-use proto::reports::ClusterFacts;
+use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
 
 const COLUMNS: usize = 100;
 

@@ -14,9 +14,8 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{
     AuthenticateRequest, HashKvRequest, HashKvResponse, Member, MemberListRequest, RangeRequest, StatusRequest,
 };
-use proto::quoratepb::{Attempt, Trial};
-use proto::reports::ClusterFacts;
-use proto::reports::member_facts::Detail;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{Attempt, ClusterFacts, Trial};
 use tokio::time::Instant;
 
 use super::endpoint::{self, Answer};

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use client::{Client, Code, Config, methods, streams};
 use proto::etcdserverpb::{MemberListRequest, SnapshotRequest, SnapshotResponse, StatusRequest};
-use proto::quoratepb::DiagnoseRequest;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::{DiagnoseRequest, IntegrityFacts};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values, print};
 use proto::etcdserverpb::Member;
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 use proto::states::Readiness;
 use tls::UnixTime;
 

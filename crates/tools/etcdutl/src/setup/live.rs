@@ -10,8 +10,7 @@ use gotext::Url;
 use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{AuthenticateRequest, Member, MemberListRequest, ResponseHeader, StatusRequest};
-use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse, ReadinessRequest};
-use proto::reports::MemberReadiness;
+use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse, MemberReadiness, ReadinessRequest};
 use proto::states;
 use tokio::time::{Instant, timeout};
 

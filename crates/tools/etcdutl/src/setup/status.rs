@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cli::exit::{ERROR, Exit};
 use cli::{Command, Invocation, PositionalArgs, print};
-use proto::reports::MemberReadiness;
+use proto::quoratepb::MemberReadiness;
 use tls::UnixTime;
 
 use super::backup::Backup;

@@ -15,7 +15,7 @@
 
 use disk::MemDisk;
 use integrity::RequestKind;
-use proto::reports::IntegrityFacts;
+use proto::quoratepb::IntegrityFacts;
 use wal::aside::Kept;
 use wal::layout;
 

@@ -11,7 +11,7 @@ use config::{Config, member_options};
 use node::loops::ApplierMessage;
 use node::{Event, LearnerQuestion, SettingsReader, Status};
 use proto::etcdserverpb::{InternalRaftRequest, Member, TxnRequest};
-use proto::reports::{AutopilotStatusResponse, MemberReport};
+use proto::quoratepb::{AutopilotStatusResponse, MemberReport};
 
 use super::requests::{ANSWER_TIMEOUT, NO_MEMBER, REQUEST_TIMEOUT, Response};
 use super::tasks::{Tasks, join_all};

@@ -9,8 +9,8 @@ use autopilot::Inputs;
 use bytes::Bytes;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, Member, RequestHeader, V2Request};
+use proto::quoratepb::MemberReport;
 use proto::raftpb::{ConfChange, ConfState, EntryType, HardState};
-use proto::reports::MemberReport;
 
 use super::*;
 use crate::node::{InitialLog, Node, NodeInit};

@@ -1,8 +1,7 @@
 //! Streams to the peers: which proposals are bound, and when a leader hands over for a broken link.
 
 use autopilot::links::{LinkCheck, LinkReports};
-use proto::quoratepb::MemberLinks;
-use proto::reports::MemberReport;
+use proto::quoratepb::{MemberLinks, MemberReport};
 
 use super::*;
 
