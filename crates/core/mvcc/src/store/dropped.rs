@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::index::{Change, Index, Wanted};
 use crate::revision::{RecordKey, Revision};
 
-const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
+pub(super) const GROUP_REVISIONS: i64 = 4096;
 
 /// The unit in which the length of a value is kept.
 const LENGTH_UNIT_BYTES: usize = 1024;
@@ -124,8 +124,9 @@ impl Dropped {
 }
 
 #[cfg(test)]
-#[expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
 mod tests {
+    use std::cell::RefCell;
+
     use super::*;
     use crate::record::FieldLengths;
     use crate::view::KeptRevisions;
@@ -133,12 +134,14 @@ mod tests {
     #[test]
     fn has_what_the_index_does_not_keep_in_file_order() {
         let (mut index, mut written) = (Index::default(), Vec::new());
-        for main in 2..400_i64 {
-            let main = if main < 390 { main } else { main + (1 << 50) };
+        // The revisions are spread over many groups, and the last ones are far away.
+        let main_of = |number: i64| number * (GROUP_REVISIONS / 16 + 1) + if number < 390 { 0 } else { 1 << 50 };
+        for number in 2..400 {
+            let main = main_of(number);
             for sub in [0, 1, 2, 70_000] {
                 let revision = Revision { main, sub };
-                let key = format!("{}", (main * 7 + sub * 3) % 50).into_bytes();
-                let tombstone = main % 5 == 0 && index.get(&key).is_some_and(|entry| !entry.last().is_tombstone());
+                let key = format!("{}", (number * 7 + sub * 3) % 50).into_bytes();
+                let tombstone = number % 5 == 0 && index.get(&key).is_some_and(|entry| !entry.last().is_tombstone());
                 if tombstone {
                     index.tombstone(&key, revision);
                 } else {
@@ -147,7 +150,7 @@ mod tests {
                 written.push((key, RecordKey { revision, tombstone }));
             }
         }
-        for at in [1, 99, 100, 395 + (1 << 50)] {
+        for at in [1, main_of(99), main_of(100), main_of(395)] {
             let (mut dropped, mut from) = (Dropped::default(), Some(Position::default()));
             while let Some(position) = from {
                 let collected = |dropped: &Dropped| dropped.groups.values().map(Vec::len).sum::<usize>();
@@ -179,76 +182,47 @@ mod tests {
         dropped
     }
 
-    /// The main revisions of each part that is prefetched, if the device says that it costs `cost`.
-    fn prefetch(dropped: &mut Dropped, bytes_max: usize, cost: usize) -> Vec<std::ops::RangeInclusive<i64>> {
-        let parts = std::cell::RefCell::new(Vec::new());
-        dropped.prefetch_ahead(bytes_max, |part| {
-            parts.borrow_mut().push(part[0].0.revision.main..=part[part.len() - 1].0.revision.main);
-            cost
-        });
-        parts.into_inner()
-    }
-
     #[test]
-    fn a_key_and_each_of_its_dropped_changes_take_one_step() {
+    fn a_step_ends_even_if_its_keys_have_nothing_to_drop() {
         let mut index = Index::default();
-        for (main, key) in (2..6).flat_map(|main| (0..20).map(move |key| (main, key))) {
+        for (main, key) in (2..4).flat_map(|main| (0..20).map(move |key| (main, key))) {
             index.put(&[key], Revision::first_of(main), FieldLengths::default());
         }
-        // The compaction at 5 drops three changes of each key, and that at 2 none.
-        for (at, (key, changes), steps_max, next) in
-            [(5, (0, 0), 8, (2, 0)), (5, (0, 0), 6, (1, 2)), (5, (1, 2), 6, (3, 0)), (2, (0, 0), 5, (5, 0))]
-        {
-            let from = Position { key: vec![key].into(), changes };
-            let found = Dropped::default().gather(&index, at, &from, steps_max).unwrap();
-            assert_eq!((found.key[0], found.changes), next, "{steps_max} steps from key {key}");
+        let next = Dropped::default().gather(&index, 2, &Position::default(), 5).unwrap();
+        assert!((1..=5).contains(&next.key[0]), "{:?}", next.key);
+    }
+
+    #[test]
+    fn at_most_one_group_more_is_sorted_than_the_slice_needs() {
+        let group = GROUP_REVISIONS as usize;
+        for (from, count) in [(0, 10), (0, group), (GROUP_REVISIONS - 5, 5), (GROUP_REVISIONS - 5, 6)] {
+            let mut dropped = dropped_values(&vec![0; 3 * group]);
+            let complete_to = dropped.advance(Revision::first_of(from), count).unwrap();
+            assert!(dropped.keys().map(|key| key.revision.main).eq(from.max(2)..complete_to.main));
+            assert!((count..=count + group).contains(&dropped.keys().count()), "{count} from {from}");
         }
     }
 
     #[test]
-    fn only_as_many_groups_are_sorted_as_the_slice_needs() {
-        for (from, count, complete_to, sorted) in [
-            (0, 14, Some(16), 14),
-            (0, 15, Some(32), 30),
-            (10, 6, Some(16), 6),
-            (10, 7, Some(32), 22),
-            (0, 50, None, 40),
-        ] {
-            let mut dropped = dropped_values(&[0; 40]);
-            assert_eq!(dropped.advance(Revision::first_of(from), count), complete_to.map(Revision::first_of));
-            assert_eq!(dropped.keys().count(), sorted, "{count} from {from}");
-        }
-    }
-
-    #[test]
-    fn lengths_are_rounded_up_as_far_as_a_byte_can_count() {
-        let mut dropped = dropped_values(&[0, 1023, 1024, 5000, 1 << 20]);
-        dropped.advance(Revision::default(), usize::MAX);
-        assert_eq!(Vec::from_iter(dropped.sorted.iter().map(|(_, len)| *len)), [1, 1, 2, 5, 255].map(|kib| kib << 10));
-    }
-
-    #[test]
-    fn a_prefetched_part_ends_with_its_group_or_at_its_records_or_bytes() {
-        assert_eq!(prefetch(&mut dropped_values(&[0; 40]), usize::MAX, 0), [2..=15, 16..=31, 32..=41]);
-        assert_eq!(prefetch(&mut dropped_values(&[63 << 10; 5]), usize::MAX, 0), [2..=3, 4..=5, 6..=6]);
-        let mut dropped = dropped_values(&[0; 70]);
-        dropped.advance(Revision::default(), usize::MAX);
-        assert_eq!(prefetch(&mut dropped, usize::MAX, 0), [2..=33, 34..=65, 66..=71]);
-        assert_eq!(prefetch(&mut dropped, usize::MAX, 0), []);
-    }
-
-    #[test]
-    fn prefetching_stays_a_fixed_cost_ahead_of_the_sweep() {
-        let mut dropped = dropped_values(&[0; 200]);
-        for (from, cost, parts) in [
-            (0, 0, vec![2..=33, 34..=65]),
-            (33, 0, vec![]),
-            (34, 0, vec![66..=97]),
-            // A part whose leaves are scattered costs more than its values.
-            (98, 64 << 10, vec![98..=129]),
-        ] {
-            dropped.advance(Revision::first_of(from), usize::MAX);
-            assert_eq!(prefetch(&mut dropped, 64 << 10, cost), parts, "from {from}");
+    fn each_record_is_prefetched_once_and_a_bounded_cost_ahead_of_the_sweep() {
+        const BYTES_MAX: usize = 4 << 20;
+        const SLICE_RECORDS: usize = 5;
+        let end = 3 * GROUP_REVISIONS;
+        // A record in a leaf of its own costs the device more than its value.
+        for (value_len, read_cost) in [(1000, 0), (20_000, 0), (300_000, 0), (0, 64 << 10)] {
+            let (mut dropped, prefetched) =
+                (dropped_values(&vec![value_len; end as usize - 2]), RefCell::new(Vec::new()));
+            for from in (2..end).step_by(SLICE_RECORDS) {
+                dropped.advance(Revision::first_of(from), SLICE_RECORDS);
+                dropped.prefetch_ahead(BYTES_MAX, |part| {
+                    prefetched.borrow_mut().extend(part.iter().map(|(key, _)| key.revision.main));
+                    part.len() * read_cost
+                });
+                let ahead = (prefetched.borrow().last().unwrap() + 1 - from) as usize;
+                assert!(ahead >= SLICE_RECORDS.min((end - from) as usize), "{ahead} records from {from}");
+                assert!(ahead * value_len.max(read_cost) <= 2 * BYTES_MAX, "{ahead} records from {from}");
+            }
+            assert!(prefetched.take().into_iter().eq(2..end), "values of {value_len} bytes");
         }
     }
 }

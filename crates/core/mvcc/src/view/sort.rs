@@ -12,6 +12,8 @@ use crate::view::sort_by_value::{HeldRecords, ValueSorter};
 
 /// Candidates collected beyond the limit before they are sorted and truncated.
 pub(super) const SLACK: usize = 1024;
+/// The memory that a sort by value uses if no more is reserved for it.
+const MEMORY_BYTES_MIN: usize = 2 << 20;
 
 /// Takes keys in key order and returns the first ones in the order of the query.
 pub enum Sorter<'a> {
@@ -36,7 +38,8 @@ impl<'a> Sorter<'a> {
             // A sort by key walks the index instead. Equal numbers leave the order unchanged.
             SortTarget::Key => |_| 0,
             SortTarget::Value => {
-                return Sorter::ByValue(ValueSorter::new(image, is_descending, limit, query.sort_memory_bytes));
+                let memory_bytes_max = query.sort_memory_bytes.max(MEMORY_BYTES_MIN);
+                return Sorter::ByValue(ValueSorter::new(image, is_descending, limit, memory_bytes_max));
             }
         };
         Sorter::ByNumber(NumberSorter { number_of, is_descending, limit, candidates: Vec::new() })

@@ -14,8 +14,6 @@ use crate::record;
 use crate::revision::Revision;
 use crate::view::image::Image;
 
-/// The memory that a sort uses if no more is reserved for it.
-const MEMORY_BYTES_MIN: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
 /// An upper bound for what a record in memory takes beside its key and value.
 pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;
 
@@ -43,8 +41,7 @@ pub struct ValueSorter<'a> {
 }
 
 impl<'a> ValueSorter<'a> {
-    pub fn new(image: &'a Image, is_descending: bool, limit: usize, memory_bytes: usize) -> ValueSorter<'a> {
-        let memory_bytes_max = memory_bytes.max(MEMORY_BYTES_MIN);
+    pub fn new(image: &'a Image, is_descending: bool, limit: usize, memory_bytes_max: usize) -> ValueSorter<'a> {
         let (unsorted, runs) = (Vec::new(), Vec::new());
         ValueSorter { image, is_descending, limit, memory_bytes_max, unsorted, unsorted_bytes: 0, runs, runs_len: 0 }
     }
@@ -221,8 +218,11 @@ mod tests {
         let mut pairs = std::collections::BTreeMap::new();
         for index in 1..4000 {
             let key = format!("{:04}", rng.random_range(0..3000)).into_bytes();
-            let len = if rng.random_bool(0.02) { 3000 } else { rng.random_range(0..8) };
-            let value = Vec::from_iter((0..len).map(|_| rng.random_range(0..2_u8)));
+            let mut value = Vec::from_iter((0..rng.random_range(0..8)).map(|_| rng.random_range(0..2_u8)));
+            // Together, these values exceed the memory that a range gets in any case.
+            if rng.random_bool(0.02) {
+                value.extend_from_slice(&[0; 100_000]);
+            }
             let mut txn = store.begin(EntryId { term: 1, index });
             txn.put(&key, &value, 0);
             txn.commit();
@@ -232,7 +232,7 @@ mod tests {
             let mut expected = Vec::from_iter(pairs.clone());
             expected.sort_by(|a, b| if sort_order == SortOrder::Ascend { a.1.cmp(&b.1) } else { b.1.cmp(&a.1) });
             for (limit, sort_memory_bytes) in
-                [(0, 0), (1, 0), (7, 0), (500, 0), (0, 30_000), (0, 1 << 30), (9, 1 << 30), (900, 1 << 30)]
+                [(0, 0), (1, 2000), (7, 2000), (500, 2000), (0, 30_000), (0, 1 << 30), (9, 1 << 30), (900, 1 << 30)]
             {
                 let (key, range_end, sort_target) = ("\0".into(), "\0".into(), SortTarget::Value);
                 let query = RangeQuery {
@@ -248,12 +248,20 @@ mod tests {
                 let found = std::iter::from_fn(|| range.next_kv().unwrap()).map(|kv| (kv.key.into(), kv.value.into()));
                 let len = if limit == 0 { expected.len() } else { limit as usize };
                 assert!(Vec::from_iter(found) == expected[..len], "{query:?}");
+
+                // By itself, the sorter gets no more than the reserved memory. So it has many runs, and merges them in several passes.
+                let mut sorter =
+                    ValueSorter::new(store.image(), sort_order == SortOrder::Descend, len, sort_memory_bytes);
+                push_all(&mut sorter, |_| {});
+                let keys = sorter.finish().unwrap().0.into_iter().map(KeyHistory::key);
+                assert!(keys.eq(expected[..len].iter().map(|(key, _)| &key[..])), "{query:?}");
             }
         }
     }
 
-    /// With it, eight keys fill the least memory.
-    const VALUE_BYTES: usize = MEMORY_BYTES_MIN / 8 - 5 - SORTED_RECORD_OVERHEAD_BYTES;
+    const VALUE_BYTES: usize = 50;
+    /// The memory for eight keys.
+    const MEMORY_BYTES: usize = 8 * (5 + VALUE_BYTES + SORTED_RECORD_OVERHEAD_BYTES);
 
     fn push_all<'a>(sorter: &mut ValueSorter<'a>, mut after_each: impl FnMut(&ValueSorter<'a>)) {
         for entry in sorter.image.index.from(b"") {
@@ -267,7 +275,7 @@ mod tests {
         for (keys, limit, held) in [(8, usize::MAX, 8), (8, 5, 8), (8, 4, 4), (8, 1, 1), (9, usize::MAX, 0)] {
             let mut store = new_store();
             put_together(&mut store, 0..keys, VALUE_BYTES);
-            let mut sorter = ValueSorter::new(store.image(), false, limit, 0);
+            let mut sorter = ValueSorter::new(store.image(), false, limit, MEMORY_BYTES);
             push_all(&mut sorter, |_| {});
             let (entries, records) = sorter.finish().unwrap();
             assert_eq!((entries.len(), records.len()), (keys.min(limit), held), "{limit} of {keys}");
@@ -278,7 +286,7 @@ mod tests {
     fn runs_are_merged_once_they_have_many_more_candidates_than_the_limit() {
         let mut store = new_store();
         put_together(&mut store, 0..1200, VALUE_BYTES);
-        let (mut sorter, mut lens) = (ValueSorter::new(store.image(), false, 8, 0), Vec::new());
+        let (mut sorter, mut lens) = (ValueSorter::new(store.image(), false, 8, MEMORY_BYTES), Vec::new());
         push_all(&mut sorter, |sorter| lens.push(sorter.runs.iter().map(Vec::len).sum::<usize>()));
         lens.dedup();
         let until_merge = (0..2 * 8 + crate::view::sort::SLACK).step_by(8);

@@ -6,7 +6,7 @@
 //! All watchers of the hub wait meanwhile, which would take too long for a large revision, such as the end of a lease with many keys.
 //! If its values are cold, its events stay in the store, and are read while they are sent ([`super::StoredEvents`]).
 
-use super::hub::Hub;
+use super::hub::{Hub, HubConfig};
 use super::publish::Hit;
 use crate::backend::file_view::{FileView, LEAF_BYTES_MIN};
 use crate::event::{Event, EventBatch};
@@ -15,7 +15,6 @@ use crate::view::View;
 
 /// The most bytes that are preloaded. The cache has to keep all of them.
 const BYTES_MAX: usize = 8 << 20;
-const LARGE_REVISION_EVENTS_MIN: usize = if cfg!(test) { 4 } else { 128 };
 
 /// See the module documentation.
 #[derive(Default)]
@@ -82,10 +81,10 @@ pub(super) fn previous_records<'a>(
 }
 
 /// Whether many of these events, which are in revision order, have this main revision.
-pub(super) fn is_large_revision(events: &[Event], main: i64) -> bool {
+pub(super) fn is_large_revision(events: &[Event], main: i64, config: &HubConfig) -> bool {
+    let events_min = config.large_revision_events_min;
     let first = || events.partition_point(|event| event.revision.main < main);
-    events.len() >= LARGE_REVISION_EVENTS_MIN
-        && events.get(first() + LARGE_REVISION_EVENTS_MIN - 1).is_some_and(|event| event.revision.main == main)
+    events.len() >= events_min && events.get(first() + events_min - 1).is_some_and(|event| event.revision.main == main)
 }
 
 impl Hub {
@@ -99,8 +98,9 @@ impl Hub {
             self.watchers.synced.find_all(&event.kv.key, &mut found);
             found.drain(..).any(|number| self.wants_previous(number, event))
         };
-        let of_small_revisions = batch.events.iter().filter(|it| !is_large_revision(&batch.events, it.revision.main));
-        cold.add(of_small_revisions.filter(is_wanted), &batch.view);
+        let is_of_small_revision =
+            |event: &&Event| !is_large_revision(&batch.events, event.revision.main, &self.config);
+        cold.add(batch.events.iter().filter(is_of_small_revision).filter(is_wanted), &batch.view);
     }
 
     /// A slice of history is read on the hub's thread. So its previous values can only be fetched together.
@@ -109,7 +109,8 @@ impl Hub {
         let mut is_new = vec![true; events.len()];
         let numbers = wanted.map(|(_, number)| *number as usize).filter(|number| std::mem::take(&mut is_new[*number]));
         let mut cold = ColdValues::default();
-        cold.add(numbers.map(|number| &events[number]).filter(|it| !is_large_revision(events, it.revision.main)), view);
+        let is_of_small_revision = |event: &&Event| !is_large_revision(events, event.revision.main, &self.config);
+        cold.add(numbers.map(|number| &events[number]).filter(is_of_small_revision), view);
         cold.prefetch();
     }
 
@@ -128,7 +129,7 @@ mod tests {
 
     use super::*;
     use crate::testing::*;
-    use crate::watch::{HubConfig, Route};
+    use crate::watch::Route;
 
     /// Puts these keys again, each in its own revision. Only the device has the first value of key `n`, of revision `n + 2`.
     fn overwrite(numbers: &[usize]) -> Arc<EventBatch> {
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn no_more_leaves_are_loaded_than_the_cache_can_keep() {
         let batch = overwrite(&[0, 10, 20]);
-        let mut cold = ColdValues { bytes: (8 << 20) - 2 * LEAF_BYTES_MIN, ..ColdValues::default() };
+        let mut cold = ColdValues { bytes: BYTES_MAX - 2 * LEAF_BYTES_MIN, ..ColdValues::default() };
         cold.add(batch.events.iter(), &batch.view);
         assert_eq!(key_numbers(&cold), [0, 10]);
     }
@@ -195,12 +196,14 @@ mod tests {
 
     #[test]
     fn a_revision_is_large_by_its_own_events() {
-        for sizes in [&[3][..], &[4], &[1, 4, 3, 5, 3], &[3, 3, 4]] {
+        let config = HubConfig::default();
+        let (small, large) = (config.large_revision_events_min - 1, config.large_revision_events_min);
+        for sizes in [&[small][..], &[large], &[1, large, small, large + 1, small], &[small, small, large]] {
             let mut store = new_store();
             sizes.iter().for_each(|size| put_together(&mut store, 0..*size, 0));
             let batch = store.publish().unwrap();
             for (main, size) in (2..).zip(sizes) {
-                assert_eq!(is_large_revision(&batch.events, main), *size >= LARGE_REVISION_EVENTS_MIN, "{sizes:?}");
+                assert_eq!(is_large_revision(&batch.events, main, &config), *size >= large, "{sizes:?}");
             }
         }
     }

@@ -8,6 +8,7 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 use proto::mvccpb::KeyValue;
 
 use super::cold_values::{is_large_revision, previous_records};
+use super::hub::HubConfig;
 use super::publish::Hit;
 use crate::event::{Event, EventKind};
 use crate::record;
@@ -81,8 +82,9 @@ impl<'a> EventEncoder<'a> {
     }
 
     /// Whether these events belong to a large revision, and reading their previous values would wait for the device.
-    pub(super) fn is_large_and_cold(&self, hits: &[Hit]) -> bool {
-        if !hits.first().is_some_and(|(_, first)| is_large_revision(self.events, self.event(*first).revision.main)) {
+    pub(super) fn is_large_and_cold(&self, hits: &[Hit], config: &HubConfig) -> bool {
+        let revision = hits.first().map(|(_, first)| self.event(*first).revision.main);
+        if !revision.is_some_and(|main| is_large_revision(self.events, main, config)) {
             return false;
         }
         let is_new = |number: &u32| self.with_prev.get(*number as usize).is_none_or(Option::is_none);

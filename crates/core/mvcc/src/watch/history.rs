@@ -10,13 +10,8 @@ use crate::event::Event;
 use crate::revision::RecordKey;
 use crate::view::View;
 
-/// The most index entries that a slice visits to find the changes of its target. The next slice visits them again.
-const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 12 };
 /// A slice reads at most this many times its own size, because small values can share their leaves with large ones.
 const LEAF_BYTES_PER_SLICE_BYTE: usize = 4;
-
-/// The hub's thread waits for the reads of a slice, so a slice of cold records is short.
-const COLD_RECORDS_MAX: usize = if cfg!(test) { 3 } else { 64 };
 
 /// All changes of one target in the revisions `from..=to`, as the index knows them.
 pub(super) struct TargetChanges {
@@ -28,7 +23,7 @@ pub(super) struct TargetChanges {
 impl TargetChanges {
     /// Finds the first changes from a revision on. `None` if too many keys have changed, in total or in that revision.
     pub fn find(view: &View, target: &WatchTarget, from: i64, config: &HubConfig) -> Option<TargetChanges> {
-        let (records, to) = view.first_changes(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX)?;
+        let (records, to) = view.first_changes(target.bounds(), from, config.slice_revisions, config.slice_keys_max)?;
         (to >= from).then_some(TargetChanges { records, from, to })
     }
 
@@ -72,7 +67,7 @@ impl HistorySlice {
         config: &HubConfig,
     ) -> crate::Result<HistorySlice> {
         if changes.records.first().is_some_and(|first| view.layers.file.would_wait_for(*first)) {
-            changes.shorten(COLD_RECORDS_MAX);
+            changes.shorten(config.slice_cold_records_max);
             view.layers.file.prefetch(changes.records.iter().map(|key| (*key, 0)));
         }
         let TargetChanges { records, from, to } = changes;
@@ -198,10 +193,11 @@ mod tests {
     fn a_slice_of_cold_records_is_short() {
         let (disk, config) = (disk::MemDisk::new(1), HubConfig::default());
         let mut store = open(&disk, uncached());
-        put_each(&mut store, [0; 10], 3000);
+        let records = 2 * config.slice_cold_records_max;
+        put_each(&mut store, vec![0; records], 3000);
         commit(&mut store);
         let view = store.reader().view();
-        for events in [10, COLD_RECORDS_MAX] {
+        for events in [records, config.slice_cold_records_max] {
             let changes = TargetChanges::find(&view, &every_key(), 2, &config).unwrap();
             let slice = HistorySlice::of_target(&view, &every_key(), changes, usize::MAX, &config).unwrap();
             assert_eq!((slice.events.len(), slice.to), (events, events as i64 + 1));

@@ -51,6 +51,12 @@ pub struct HubConfig {
     pub slice_bytes: usize,
     /// A revision with more events is part of no slice: its responses are planned without holding it.
     pub slice_events_max: usize,
+    /// The most index entries that a slice visits to find the changes of its target. The next slice visits them again.
+    pub slice_keys_max: usize,
+    /// The hub's thread waits for the reads of a slice, so it ends after this many records if they are in no cache. Not zero.
+    pub slice_cold_records_max: usize,
+    /// A revision with this many events stays in the store if its previous values are in no cache. Not zero.
+    pub large_revision_events_min: usize,
     /// The number of a stream's parked watchers that resume with one slice. The queue may be full again after a few of
     /// them, and the work for the others is then wasted. Not zero.
     pub resumed_watchers_max: usize,
@@ -71,6 +77,9 @@ impl Default for HubConfig {
             slice_revisions: 1000,
             slice_bytes: 2 << 20,
             slice_events_max: 10_000,
+            slice_keys_max: 1 << 12,
+            slice_cold_records_max: 64,
+            large_revision_events_min: 128,
             resumed_watchers_max: 1000,
         }
     }

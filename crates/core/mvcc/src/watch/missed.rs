@@ -8,8 +8,7 @@ use super::router::QuietRange;
 use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
 
-/// If there are more keys than this, they are shortened and treated as prefixes.
-const KEYS_MAX: usize = if cfg!(test) { 4 } else { 1 << 14 };
+const KEYS_MAX: usize = 1 << 14;
 const KEY_BYTES_MAX: usize = 256;
 
 /// Consecutive deliveries to one hub.
@@ -22,12 +21,18 @@ pub struct Missed {
     /// Keys that are `prefix_len` bytes long are prefixes.
     keys: BTreeSet<Box<[u8]>>,
     prefix_len: usize,
+    /// If there are more keys than this, they are shortened and treated as prefixes. Not zero.
+    keys_max: usize,
 }
 
 impl Missed {
     pub fn new(quiet: QuietRange, batch: &EventBatch) -> Missed {
+        Missed::with_keys_max(KEYS_MAX, quiet, batch)
+    }
+
+    pub(super) fn with_keys_max(keys_max: usize, quiet: QuietRange, batch: &EventBatch) -> Missed {
         let (first, last) = (batch.first_revision(), batch.last_revision());
-        let mut missed = Missed { quiet, first, last, keys: BTreeSet::new(), prefix_len: KEY_BYTES_MAX };
+        let mut missed = Missed { quiet, first, last, keys: BTreeSet::new(), prefix_len: KEY_BYTES_MAX, keys_max };
         missed.add_keys(batch);
         missed
     }
@@ -47,7 +52,7 @@ impl Missed {
             if !self.keys.contains(key) {
                 self.keys.insert(key.into());
             }
-            while self.keys.len() > KEYS_MAX {
+            while self.keys.len() > self.keys_max {
                 let longest = self.keys.iter().map(|key| key.len()).max().unwrap_or(0);
                 self.shorten_to(longest - longest.div_ceil(16));
             }
@@ -74,7 +79,7 @@ fn prefix(key: &[u8], len_max: usize) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{new_store, put};
+    use crate::testing::{apply, new_store, put};
 
     /// One batch for each key, from revision 2 on.
     fn batches(keys: &[&str]) -> Vec<std::sync::Arc<EventBatch>> {
@@ -98,20 +103,30 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_exact_until_they_are_too_many_and_then_as_long_as_possible() {
-        let few = missed(&["key/1", "key/2", "key/3", "key/4", "key/4"]);
-        let many = missed(&["key/1", "key/2", "key/3", "key/4", "key/5"]);
-        assert_eq!((few.first, few.last), (2, 6));
+    fn a_few_keys_are_exact() {
+        let missed = missed(&["key/1", "key/2", "key/3", "key/3"]);
+        assert_eq!((missed.first, missed.last), (2, 5));
         for (key, range_end, expected) in [
-            ("key/1", "", [true, true]),
-            ("key/", "key0", [true, true]),
-            ("key/9", "", [false, true]),
-            ("key/11", "key/2", [false, true]),
-            ("key.", "", [false, false]),
-            ("a", "key/", [false, false]),
-            ("key0", "\0", [false, false]),
+            ("key/1", "", true),
+            ("key/", "key0", true),
+            ("key/9", "", false),
+            ("key/11", "key/2", false),
+            ("a", "key/", false),
+            ("key0", "\0", false),
         ] {
-            assert_eq!([&few, &many].map(|it| may_concern(it, key, range_end)), expected, "{key}..{range_end}");
+            assert_eq!(may_concern(&missed, key, range_end), expected, "{key}..{range_end}");
+        }
+    }
+
+    #[test]
+    fn too_many_keys_become_prefixes_that_cover_them_and_little_else() {
+        let (mut store, keys) = (new_store(), Vec::from_iter((0..=KEYS_MAX).map(|number| format!("key/{number:06}"))));
+        apply(&mut store, |txn| Vec::from_iter(keys.iter().map(|key| txn.put(key.as_bytes(), b"", 0))));
+        let missed = Missed::new(QuietRange(1, 1), &store.publish().unwrap());
+        assert!(missed.keys.len() <= KEYS_MAX);
+        assert!(keys.iter().all(|key| may_concern(&missed, key, "") && may_concern(&missed, key, &format!("{key}0"))));
+        for (key, range_end) in [("key.", ""), ("a", "key/"), ("key0", "\0")] {
+            assert!(!may_concern(&missed, key, range_end), "{key}..{range_end}");
         }
     }
 

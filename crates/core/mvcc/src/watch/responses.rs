@@ -78,7 +78,7 @@ impl<'a> ResponseBuilder<'a> {
                 let fits_later = bytes <= bytes_max.max(self.config.small_bytes);
                 return Ok(if fits_later { end } else { end + self.store(hits, encoder) });
             }
-            if self.watcher.prev_kv && encoder.is_large_and_cold(hits) {
+            if self.watcher.prev_kv && encoder.is_large_and_cold(hits, self.config) {
                 self.hold(&share[start..end], len, encoder)?;
                 end += self.store(hits, encoder);
                 (start, len, total_len) = (end, 0, total_len - bytes);

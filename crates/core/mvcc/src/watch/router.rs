@@ -12,15 +12,8 @@ use super::watcher_index::{WatchTarget, WatcherIndex};
 use crate::event::EventBatch;
 use crate::view::View;
 
-/// A thread that watches more ranges than this gets every batch. Ranges may overlap, and the applier has to visit all
-/// ranges that contain a key.
-const RANGES_MAX: usize = if cfg!(test) { 3 } else { 256 };
-
-/// A larger batch goes to every thread with a watch, so that a new watch never waits long for the table.
-const MATCHED_EVENTS_MAX: usize = if cfg!(test) { 4 } else { 1024 };
-
 /// The applier's end.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Router {
     table: Arc<Mutex<Table>>,
     /// A copy of [`Table::compacted`] that needs no lock.
@@ -45,8 +38,25 @@ pub struct Interest {
     target: WatchTarget,
 }
 
+/// Limits the work of matching a batch. Beyond them, a thread gets batches that may not concern it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RouterLimits {
+    /// A thread that watches more ranges than this gets every batch. Ranges may overlap, and the applier has to visit all
+    /// ranges that contain a key.
+    pub ranges_max: usize,
+    /// A larger batch goes to every thread with a watch, so that a new watch never waits long for the table.
+    pub matched_events_max: usize,
+}
+
+impl Default for RouterLimits {
+    fn default() -> RouterLimits {
+        RouterLimits { ranges_max: 256, matched_events_max: 1024 }
+    }
+}
+
 #[derive(Debug, Default)]
 struct Table {
+    limits: RouterLimits,
     /// Its members are the numbers of routes, once for each announcement.
     index: WatcherIndex,
     routes: Vec<RouteState>,
@@ -63,7 +73,7 @@ struct RouteState {
     /// Announcements that are in the index, and the ranges among them.
     indexed: usize,
     ranges: usize,
-    /// Announcements beyond [`RANGES_MAX`].
+    /// Announcements beyond [`RouterLimits::ranges_max`].
     unindexed: usize,
     /// The route gets all batches up to this revision.
     awaited: i64,
@@ -73,7 +83,17 @@ struct RouteState {
     compactions: Vec<Compaction>,
 }
 
+impl Default for Router {
+    fn default() -> Router {
+        Router::new(RouterLimits::default())
+    }
+}
+
 impl Router {
+    pub(super) fn new(limits: RouterLimits) -> Router {
+        Router { table: Arc::new(Mutex::new(Table { limits, ..Table::default() })), compacted: None }
+    }
+
     /// Routes are numbered from 0.
     pub fn add_route(&self) -> Route {
         let mut table = self.table.lock();
@@ -100,7 +120,7 @@ impl Router {
     /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`QuietRange`]
     /// revisions before they take it.
     pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, QuietRange)>) {
-        let Table { index, routes, routed, found, .. } = &mut *self.table.lock();
+        let Table { limits, index, routes, routed, found, .. } = &mut *self.table.lock();
         let (before, last) = (*routed, batch.last_revision());
         *routed = last;
         let mut deliver = |number: usize, route: &mut RouteState| {
@@ -108,7 +128,7 @@ impl Router {
         };
         // The revisions of a snapshot arrive in no batch, and may concern any watcher.
         let has_gap = batch.first_revision() != before + 1;
-        let is_large = batch.events.len() > MATCHED_EVENTS_MAX;
+        let is_large = batch.events.len() > limits.matched_events_max;
         let mut undecided = 0;
         for (number, route) in routes.iter_mut().enumerate() {
             if has_gap || route.unindexed > 0 || route.awaited > before || (is_large && route.indexed > 0) {
@@ -148,9 +168,9 @@ impl Route {
 
     /// Returns the last revision that was routed without regard to the target.
     pub(super) fn announce(&self, target: &WatchTarget) -> i64 {
-        let Table { index, routes, routed, .. } = &mut *self.table.lock();
+        let Table { limits, index, routes, routed, .. } = &mut *self.table.lock();
         let (route, ranges) = (&mut routes[self.number as usize], usize::from(target.is_range()));
-        if route.ranges + ranges > RANGES_MAX {
+        if route.ranges + ranges > limits.ranges_max {
             route.unindexed += 1;
         } else {
             index.insert(target, self.number);
@@ -196,7 +216,7 @@ impl Drop for Interest {
 mod tests {
     use super::*;
     use crate::Store;
-    use crate::testing::{apply, new_store};
+    use crate::testing::{apply, key, new_store};
 
     struct Applier {
         store: Store,
@@ -245,9 +265,10 @@ mod tests {
         let (mut applier, [first, second, _]) = Applier::new();
         let (_key, range) = (first.watch(b"a", b""), second.watch(b"a", b"c"));
         assert_eq!(applier.receivers("wxyz"), NOBODY);
-        assert_eq!(applier.receivers("vwxyz"), [0, 1]);
+        let large = "x".repeat(RouterLimits::default().matched_events_max + 1);
+        assert_eq!(applier.receivers(&large), [0, 1]);
         drop(range);
-        assert_eq!(applier.receivers("vwxyz"), [0]);
+        assert_eq!(applier.receivers(&large), [0]);
     }
 
     #[test]
@@ -266,7 +287,7 @@ mod tests {
     fn a_route_gets_every_batch_while_it_has_too_many_ranges() {
         let (mut applier, [route, ..]) = Applier::new();
         let watch = |range_end: &[u8]| route.watch(b"a", range_end);
-        let mut ranges = vec![watch(b"b"), watch(b"c"), watch(b"d")];
+        let mut ranges = Vec::from_iter((0..RouterLimits::default().ranges_max).map(|number| watch(&key(number))));
         for _ in 0..2 {
             let _key = watch(b"");
             assert_eq!(applier.receivers("x"), NOBODY);

@@ -41,6 +41,23 @@ fn a_slice_counts_the_records_and_bytes_that_it_reads() {
 }
 
 #[test]
+fn a_sweep_goes_through_several_groups_of_revisions() {
+    let keys = dropped::GROUP_REVISIONS as usize + 100;
+    for hashes in [true, false] {
+        let mut store = new_store();
+        store.set_hashed_bytes_max((!hashes).then_some(0));
+        put_each(&mut store, (0..2 * keys).map(|number| number / 2), 1);
+        let revision = store.image().revision();
+        let hash = store.image().hash_kv(revision, crate::HashRule::V3_7).unwrap().hash;
+        compact_all(&mut store);
+        sweep(&mut store);
+        assert_eq!(store.image().hash_of_compaction(revision).map(|it| it.hash), hashes.then_some(hash));
+        let left = store.image().layers.records(Revision::default(), Revision::first_of(revision + 1));
+        assert!(left.map(|record| record.unwrap().0.revision.main).eq((3..=revision).step_by(2)));
+    }
+}
+
+#[test]
 fn the_index_is_compacted_right_after_the_last_record() {
     let mut store = every_other_dropped(true);
     assert_eq!(store.next_sweep_stage(), SweepStage::Records);

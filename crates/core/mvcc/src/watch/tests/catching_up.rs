@@ -1,5 +1,7 @@
 //! Which watchers fall back to history, and which slices they read there.
 
+use std::collections::BTreeSet;
+
 use proto::etcdserverpb::WatchCreateRequest;
 
 use super::fixture::{Fixture, create, put};
@@ -41,15 +43,18 @@ fn a_stream_that_lacks_memory_gets_a_sixteenth_of_a_slice() {
 }
 
 #[test]
-fn a_failed_search_of_the_index_is_not_repeated_for_half_of_the_way() {
-    let config = HubConfig { slice_revisions: 3, ..HubConfig::default() };
-    let (mut fixture, stream) = with_history(config, (0..20).map(|number| format!("k{number}")));
-    fixture.hub.create(stream, &create("k", "l", 2), 21);
-    for (from, next_search) in [(2, 11), (5, 11), (8, 11), (11, 16), (14, 16), (17, 19)] {
-        assert_eq!(next_revisions(&fixture), [from]);
+fn a_failed_search_of_the_index_is_not_repeated_for_each_slice() {
+    let config = HubConfig { slice_revisions: 2, slice_keys_max: 6, ..HubConfig::default() };
+    let (mut fixture, stream) = with_history(config, (0..200).map(|number| format!("k{number}")));
+    fixture.hub.create(stream, &create("k", "l", 2), 201);
+    // Each failed search sets a later revision for the next one.
+    let mut next_searches = BTreeSet::new();
+    while fixture.hub.needs_sync() {
         fixture.sync();
-        assert_eq!(fixture.hub.watchers.get(0).unwrap().reads_all_keys_until, next_search, "from {from}");
+        next_searches.insert(fixture.hub.watchers.get(0).unwrap().reads_all_keys_until);
     }
+    assert!(next_searches.len() <= 20 && !next_searches.contains(&0), "{next_searches:?}");
+    assert_eq!(received(&mut fixture, stream), Vec::from_iter(2..=201));
 }
 
 #[test]

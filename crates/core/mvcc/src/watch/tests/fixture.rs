@@ -11,7 +11,7 @@ use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use testkit::events::happened_if;
 
-use crate::watch::{ColdValues, Hub, HubConfig, QuietRange, ResponseKind, Router, StreamId};
+use crate::watch::{ColdValues, Hub, HubConfig, Missed, QuietRange, ResponseKind, Router, StreamId};
 use crate::{EntryId, EventBatch, Options, Store, View};
 
 /// One change of a transaction.
@@ -30,14 +30,19 @@ pub(super) struct Fixture {
     pub(super) unrouted_batches: VecDeque<Arc<EventBatch>>,
     /// Batches that are on their way to the hub.
     pub(super) pending_batches: VecDeque<(QuietRange, Arc<EventBatch>)>,
+    /// Replaces the usual limit on the keys that an overflow remembers.
+    pub(super) missed_keys_max: Option<usize>,
     index: u64,
 }
 
 impl Fixture {
     pub(super) fn new(config: HubConfig) -> Fixture {
+        Fixture::with_router(config, Router::default())
+    }
+
+    pub(super) fn with_router(config: HubConfig, router: Router) -> Fixture {
         let (disk, options) = (MemDisk::new(1), Options { cache_bytes: 0, ..Options::default() });
         let store = Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap();
-        let router = Router::default();
         let hub = Hub::new(&store.reader().view(), config, router.add_route());
         Fixture {
             store,
@@ -46,6 +51,7 @@ impl Fixture {
             router,
             unrouted_batches: VecDeque::new(),
             pending_batches: VecDeque::new(),
+            missed_keys_max: None,
             index: 0,
         }
     }
@@ -61,7 +67,10 @@ impl Fixture {
     /// Gives the hub only the keys of the batches that are on their way.
     pub(super) fn overflow(&mut self) {
         let Some((quiet, first)) = self.pending_batches.pop_front() else { return };
-        let mut missed = crate::watch::Missed::new(quiet, &first);
+        let mut missed = match self.missed_keys_max {
+            Some(keys_max) => Missed::with_keys_max(keys_max, quiet, &first),
+            None => Missed::new(quiet, &first),
+        };
         self.pending_batches.drain(..).for_each(|(quiet, batch)| missed.add(quiet, &batch));
         self.hub.skip_dropped_batches(&missed);
     }

@@ -11,8 +11,9 @@ use testkit::events::{Events, happened, happened_if};
 
 use super::fixture::{Fixture, Op};
 use crate::View;
+use crate::watch::router::RouterLimits;
 use crate::watch::watcher::Phase;
-use crate::watch::{HubConfig, ResponseKind, StreamId};
+use crate::watch::{HubConfig, ResponseKind, Router, StreamId};
 
 /// The expected state of one watcher.
 struct ModelWatcher {
@@ -72,6 +73,14 @@ fn watchers_are_told_everything_once_and_in_order() {
     ]);
 }
 
+/// A run has few keys and watchers, so it would never exceed the usual values of these limits.
+fn with_low_limits(config: HubConfig) -> Fixture {
+    let config = HubConfig { slice_keys_max: 6, slice_cold_records_max: 3, large_revision_events_min: 4, ..config };
+    let mut fixture = Fixture::with_router(config, Router::new(RouterLimits { ranges_max: 3, matched_events_max: 4 }));
+    fixture.missed_keys_max = Some(4);
+    fixture
+}
+
 impl Run {
     fn new(seed: u64) -> Run {
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -90,7 +99,7 @@ impl Run {
             ..HubConfig::default()
         };
         let fragment_bytes = config.fragment_bytes;
-        let fixture = Fixture::new(config);
+        let fixture = if seed % 6 == 5 { Fixture::new(config) } else { with_low_limits(config) };
         let (history, now, clients) = (Vec::new(), BTreeMap::new(), Vec::new());
         let old_view = fixture.view();
         Run { rng, fixture, history, now, clients, old_view, seconds: 0, fragment_bytes }

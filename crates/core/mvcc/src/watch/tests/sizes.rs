@@ -245,7 +245,7 @@ fn only_a_large_revision_with_cold_previous_values_stays_in_the_store_and_takes_
         if is_cold {
             disk.empty_cache();
         }
-        let config = HubConfig { small_bytes: 1, held_bytes_max, ..HubConfig::default() };
+        let config = HubConfig { small_bytes: 1, held_bytes_max, large_revision_events_min: 4, ..HubConfig::default() };
         let responses = published.responses(config, &WatchCreateRequest { prev_kv, ..everything() });
         assert_eq!(Vec::from_iter(responses.iter().map(|it| (it.event_count(), it.is_stored()))), expected);
         assert!(responses.iter().all(|it| it.encoded_len() == it.to_bytes().len()));

@@ -7,6 +7,7 @@ use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 
 use super::fixture::{Fixture, Op, create, put};
+use crate::watch::router::RouterLimits;
 use crate::watch::watcher::Phase;
 use crate::watch::{Events, HubConfig, QueueMemory, ResponseKind, StreamId, StreamResponse};
 
@@ -223,7 +224,9 @@ fn a_revision_is_the_same_response_wherever_its_events_are() {
     let stored = (true, held);
     assert_eq!(of(HubConfig::default(), Some(NoMemory)), stored);
     assert_eq!(of(HubConfig { held_bytes_max: 50_000, ..HubConfig::default() }, None), stored);
-    assert_eq!(of(HubConfig { slice_events_max: 99, ..HubConfig::default() }, None), stored);
+    // A slice has the 80 events of the watcher, or all 100 if the search of the index gives up.
+    assert_eq!(of(HubConfig { slice_events_max: 79, ..HubConfig::default() }, None), stored);
+    assert_eq!(of(HubConfig { slice_events_max: 99, slice_keys_max: 6, ..HubConfig::default() }, None), stored);
 }
 
 #[test]
@@ -240,7 +243,7 @@ fn a_stream_without_memory_gets_all_events_in_small_responses() {
 
 #[test]
 fn a_queued_revision_outlasts_its_compaction_for_a_while() {
-    for (compaction, moves, is_readable) in [(101, 100, true), (102, 59, true), (102, 60, false)] {
+    for (compaction, moves, is_readable) in [(101, 300, true), (102, 10, true), (102, 300, false)] {
         let (mut fixture, stream) = deleted_prefix(HubConfig::default(), 102, Some(NoMemory));
         fixture.compact(compaction).unwrap();
         let view = fixture.view();
@@ -300,10 +303,11 @@ fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
     assert_eq!(fixture.drain(stream)[0].header.unwrap().revision, 8);
     fixture.hub.cancel(stream, 0, 8);
     assert_eq!(write(&mut fixture, "k"), 1);
-    fixture.apply(&["a", "b", "c", "d", "e"].map(|key| put(key, "v")));
+    let limits = RouterLimits::default();
+    fixture.apply(&Vec::from_iter((0..limits.matched_events_max).map(|number| put(&format!("a{number}"), "v"))));
     assert_eq!(write(&mut fixture, "other"), 1, "the batch is too large to match");
-    for end in ["s", "t", "u"] {
-        fixture.hub.create(stream, &create("r", end, 0), 9);
+    for number in 0..limits.ranges_max {
+        fixture.hub.create(stream, &create("r", &format!("s{number}"), 0), 9);
     }
     assert_eq!(write(&mut fixture, "other"), 1, "it has too many ranges");
     fixture.hub.close_stream(stream);
