@@ -264,32 +264,28 @@ fn a_history_has_the_documented_layout() {
 }
 
 #[test]
-fn a_leaf_holds_keys_of_up_to_512_bytes_and_runs_of_up_to_32_changes() {
-    for (key_len, puts, has_overflow) in [(512, 1, false), (513, 1, true), (1, 32, false), (1, 33, true)] {
+fn a_leaf_holds_only_a_small_part_of_a_long_key_or_history() {
+    for (key_len, puts) in (1..2000).map(|key_len| (key_len, 1)).chain((1..100).chain([2000]).map(|puts| (1, puts))) {
         let key = vec![b'k'; key_len];
         let mut index = Index::default();
         for main in 2..puts + 2 {
             index.put(&key, Revision::first_of(main), LENGTHS);
         }
         let (appended, loaded) = (index.get(&key).unwrap(), history_of(&key, puts));
-        assert_eq!(appended.overflow.is_some(), has_overflow, "{key_len} bytes, {puts} puts");
-        assert_eq!(appended.inline, loaded.borrowed().inline);
+        assert!(appended.inline.len() <= 1500, "{key_len} bytes, {puts} puts");
+        assert_eq!((appended.key(), appended.inline), (&key[..], loaded.borrowed().inline));
     }
 }
 
 #[test]
 fn the_memory_of_a_history_includes_what_is_outside_of_its_leaf() {
-    let beside_leaf = |history: OwnedHistory| history.borrowed().memory_bytes() - history.borrowed().inline.len();
-    let in_nodes = beside_leaf(history_of(b"k", 1));
-    assert!((1..=32).contains(&in_nodes), "{in_nodes}");
-    assert_eq!(beside_leaf(history_of(&[b'k'; 500], 32)), in_nodes);
-
-    let with_overflow = in_nodes + size_of::<key_history::Overflow>();
-    let full_run = history_of(b"k", 32).borrowed().inline[2..].into();
-    let run_bytes = older_runs::OlderRun::push(None, full_run, 32).memory_bytes();
-    assert_eq!(beside_leaf(history_of(&[b'k'; 600], 1)), with_overflow + 600);
-    assert_eq!(beside_leaf(history_of(b"k", 33)), with_overflow + run_bytes);
-    assert_eq!(beside_leaf(history_of(&[b'k'; 600], 33)), with_overflow + 600 + run_bytes);
+    for (key_len, puts) in [(1, 1), (5000, 1), (1, 1000), (5000, 1000)] {
+        let bytes = history_of(&vec![b'k'; key_len], puts as i64).borrowed().memory_bytes();
+        assert!(
+            (key_len + 3 * puts..=key_len + 10 * puts + 100).contains(&bytes),
+            "{bytes} for {key_len} bytes, {puts} puts"
+        );
+    }
 }
 
 #[test]

@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn changes_wait_in_the_buffer_until_their_keys_fill_it() {
         let mut builder = IndexBuilder::default();
-        for (main, key_len, indexed) in [(2, 1, 0), (3, (16 << 20) - 3, 0), (4, 2, 3), (5, 3, 3)] {
+        for (main, key_len, indexed) in [(2, 1, 0), (3, BUFFERED_KEY_BYTES_MAX - 3, 0), (4, 2, 3), (5, 3, 3)] {
             let lengths = FieldLengths::default();
             let change = Change { revision: Revision::first_of(main), created: main, version: 1, lengths };
             builder.add(&vec![main as u8; key_len], change, 0);

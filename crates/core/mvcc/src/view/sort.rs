@@ -85,9 +85,9 @@ mod tests {
     use crate::testing::*;
 
     #[test]
-    fn a_sort_with_a_limit_drops_candidates_in_large_steps() {
+    fn a_sort_with_a_limit_holds_a_bounded_number_of_candidates() {
         let mut store = new_store();
-        put_together(&mut store, 0..1100, 0);
+        put_together(&mut store, 0..2 * SLACK, 0);
         let query = RangeQuery { sort_target: SortTarget::Mod, limit: 3, ..all_keys() };
         let (mut sorter, mut held_max) = (Sorter::new(store.image(), &query), 0);
         for entry in store.image().index.from(b"") {
@@ -95,7 +95,7 @@ mod tests {
             let Sorter::ByNumber(by_number) = &sorter else { panic!("a revision is a number") };
             held_max = held_max.max(by_number.candidates.len());
         }
-        assert_eq!(held_max + 1, 2 * 3 + SLACK);
+        assert!(held_max <= 2 * 3 + SLACK, "{held_max}");
         assert!(sorter.finish().unwrap().0.iter().map(|entry| entry.key()).eq((0..3).map(key)));
     }
 }

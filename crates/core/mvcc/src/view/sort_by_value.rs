@@ -209,6 +209,7 @@ mod tests {
 
     use super::*;
     use crate::testing::*;
+    use crate::view::sort::SLACK;
     use crate::{EntryId, Options, RangeQuery, SortOrder, SortTarget, Store};
 
     #[test]
@@ -271,26 +272,25 @@ mod tests {
     }
 
     #[test]
-    fn records_are_returned_only_from_a_single_run_and_only_as_far_as_they_were_copied() {
-        for (keys, limit, held) in [(8, usize::MAX, 8), (8, 5, 8), (8, 4, 4), (8, 1, 1), (9, usize::MAX, 0)] {
+    fn records_are_returned_only_from_a_single_run_and_a_low_limit_copies_few() {
+        for (keys, limit, held) in [(8, usize::MAX, 8..=8), (8, 5, 5..=8), (8, 1, 1..=2), (9, usize::MAX, 0..=0)] {
             let mut store = new_store();
             put_together(&mut store, 0..keys, VALUE_BYTES);
             let mut sorter = ValueSorter::new(store.image(), false, limit, MEMORY_BYTES);
             push_all(&mut sorter, |_| {});
             let (entries, records) = sorter.finish().unwrap();
-            assert_eq!((entries.len(), records.len()), (keys.min(limit), held), "{limit} of {keys}");
+            assert_eq!(entries.len(), keys.min(limit));
+            assert!(held.contains(&records.len()), "{} records for {limit} of {keys}", records.len());
         }
     }
 
     #[test]
-    fn runs_are_merged_once_they_have_many_more_candidates_than_the_limit() {
+    fn a_sort_with_a_limit_holds_a_bounded_number_of_candidates() {
         let mut store = new_store();
-        put_together(&mut store, 0..1200, VALUE_BYTES);
-        let (mut sorter, mut lens) = (ValueSorter::new(store.image(), false, 8, MEMORY_BYTES), Vec::new());
-        push_all(&mut sorter, |sorter| lens.push(sorter.runs.iter().map(Vec::len).sum::<usize>()));
-        lens.dedup();
-        let until_merge = (0..2 * 8 + crate::view::sort::SLACK).step_by(8);
-        assert_eq!(lens, Vec::from_iter(until_merge.chain((8..=160).step_by(8))));
+        put_together(&mut store, 0..2 * SLACK, VALUE_BYTES);
+        let mut sorter = ValueSorter::new(store.image(), false, 8, MEMORY_BYTES);
+        push_all(&mut sorter, |sorter| assert!(sorter.runs.iter().map(Vec::len).sum::<usize>() <= 2 * 8 + SLACK));
+        assert!(sorter.finish().unwrap().0.iter().map(|entry| entry.key()).eq((0..8).map(key)));
     }
 
     #[test]

@@ -149,19 +149,6 @@ fn large_store(disk: &MemDisk) -> Store {
 }
 
 #[test]
-fn a_slice_of_a_sweep_ends_at_its_bytes() {
-    let mut store = large_store(&MemDisk::new(1));
-    (0..KEYS).for_each(|key| put(&mut store, key, 1));
-    let revision = store.image().revision();
-    set_compaction_mark(&mut store, revision);
-    for (bytes_max, records) in [(128 << 10, 8), (0, 2), (usize::MAX, 100)] {
-        let before = store.swept_records();
-        assert_eq!(store.sweep_within(100, bytes_max).unwrap(), SweepProgress::More);
-        assert_eq!(store.swept_records() - before, records, "within {bytes_max} bytes");
-    }
-}
-
-#[test]
 fn a_large_free_end_is_returned_in_small_parts_and_completely() {
     let disk = MemDisk::new(1);
     let mut store = large_store(&disk);

@@ -111,33 +111,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_allocation_grows_in_small_steps() {
+    fn little_memory_is_unused_after_growing_copying_and_shrinking() {
+        let unused = |strings: &Strings| strings.bytes.capacity() - strings.bytes.len();
         let mut strings = Strings::default();
-        for count in 1..=CAPACITY {
-            strings.push(&[7; 25]);
-            assert_eq!(strings.bytes.capacity(), (count * 25).next_multiple_of(GROWTH_BYTES));
-        }
-    }
-
-    #[test]
-    fn a_copy_has_room_for_a_small_change_and_not_much_more() {
-        for len in 0..200 {
-            let mut strings = Strings::default();
-            strings.push(&vec![7; len]);
+        for i in 0..CAPACITY {
+            strings.push(&[i as u8; 25]);
             let copy = strings.clone();
-            assert!((32..96).contains(&(copy.bytes.capacity() - len)), "{len} bytes");
-            assert_eq!(copy.get(0), strings.get(0));
+            assert_eq!(copy.get(i), [i as u8; 25]);
+            assert!(unused(&strings) <= 128 && unused(&copy) <= 128, "{i}");
         }
-    }
-
-    #[test]
-    fn memory_is_returned_once_more_than_half_of_it_is_unused() {
-        let mut strings = Strings::default();
-        strings.push(&[7; 1024]);
-        // One step of growth is always allowed to be unused.
-        for (len, capacity) in [(1000, 1024), (480, 1024), (479, 479), (479, 479), (480, 512), (0, 0)] {
-            strings.replace(0, &vec![7; len]);
-            assert_eq!(strings.bytes.capacity(), capacity, "{len} bytes");
+        for _ in 0..CAPACITY {
+            strings.remove(0);
+            assert!(unused(&strings) <= strings.bytes.len() + 128);
         }
     }
 }

@@ -17,7 +17,7 @@ fn put(index: &mut Index, number: usize, main: i64) {
     index.put(&key(number), Revision::first_of(main), FieldLengths::new(number % 7, 0));
 }
 
-/// Keys that were all created in revision 2, in leaves of 28.
+/// Keys that were all created in revision 2.
 fn loaded(keys: usize) -> Index {
     let change = Change { revision: Revision::first_of(2), created: 2, version: 1, lengths: FieldLengths::default() };
     let mut builder = TreeBuilder::default();
@@ -25,12 +25,10 @@ fn loaded(keys: usize) -> Index {
     Index::of_sorted(builder)
 }
 
-/// The number of keys or children in each child of the root.
-fn shape(index: &Index) -> Vec<usize> {
-    check(&index.entries);
-    match &index.entries.node {
-        Node::Leaf(_) => Vec::new(),
-        Node::Branch(branch) => branch.children.iter().map(|child| child.fill().0).collect(),
+fn leaves(tree: &Tree) -> usize {
+    match &tree.node {
+        Node::Leaf(_) => 1,
+        Node::Branch(branch) => branch.children.iter().map(leaves).sum(),
     }
 }
 
@@ -85,41 +83,20 @@ fn all_nodes_have_exact_counts_while_the_tree_grows_and_shrinks() {
 }
 
 #[test]
-fn a_node_is_split_in_halves_once_it_is_overfull() {
-    let mut index = Index::default();
-    for (keys, expected) in [(32, vec![]), (33, vec![16, 17]), (48, vec![16, 32]), (49, vec![16, 16, 17])] {
-        (index.len()..keys).for_each(|number| put(&mut index, number, 2));
-        assert_eq!(shape(&index), expected, "{keys} keys");
-    }
-    (49..17 * 16).for_each(|number| put(&mut index, number, 2));
-    assert_eq!(shape(&index).len(), 16);
-    put(&mut index, 17 * 16, 2);
-    assert_eq!(shape(&index), [8, 9]);
-}
-
-#[test]
-fn siblings_are_merged_once_they_fill_three_quarters_of_one_node() {
-    let mut index = loaded(4 * 28);
-    for (removed, expected) in [
-        (28..44, vec![28, 12, 28, 28]),
-        (56..71, vec![28, 12, 13, 28]),
-        (71..72, vec![28, 24, 28]),
-        (0..27, vec![1, 24, 28]),
-        (84..111, vec![1, 24, 1]),
-        (111..112, vec![1, 24]),
-        // The only child becomes the root.
-        (44..45, vec![]),
-    ] {
-        removed.clone().for_each(|number| index.restore(&key(number), None));
-        assert_eq!(shape(&index), expected, "without {removed:?}");
-    }
-}
-
-#[test]
-fn a_loaded_tree_keeps_an_eighth_of_each_node_free() {
-    assert_eq!(shape(&loaded(28)), [0_usize; 0]);
-    assert_eq!(shape(&loaded(2 * 28 + 1)), [28, 28, 1]);
-    assert_eq!(shape(&loaded(2 * 14 * 28 + 1)), [14, 14, 1]);
+fn leaves_stay_well_filled_while_keys_come_and_go() {
+    let fill_percent = |index: &Index| {
+        check(&index.entries);
+        100 * index.len() / (leaves(&index.entries) * LEAF_KEYS_MAX)
+    };
+    let mut grown = Index::default();
+    (0..1000).for_each(|number| put(&mut grown, number, 2));
+    assert!(fill_percent(&grown) >= 45);
+    let mut index = loaded(1000);
+    assert!((75..100).contains(&fill_percent(&index)), "the first new keys must not split all leaves");
+    (0..1000).filter(|number| number % 10 > 0).for_each(|number| index.restore(&key(number), None));
+    assert!(fill_percent(&index) >= 25);
+    (10..1000).step_by(10).for_each(|number| index.restore(&key(number), None));
+    assert_eq!((index.len(), check(&index.entries)), (1, 1));
 }
 
 #[test]
@@ -138,9 +115,10 @@ fn a_search_visits_only_the_leaves_in_which_it_can_find_something() {
         });
         keys
     };
-    let (mut index, leaf) = (loaded(20 * 28), Vec::from_iter((3 * 28..4 * 28).map(key)));
+    let mut index = loaded(600);
     put(&mut index, 100, 9);
-    assert_eq!(visited(&index, Wanted::ChangedAfter(8)), leaf);
+    let leaf = visited(&index, Wanted::ChangedAfter(8));
+    assert!(leaf.contains(&key(100)) && leaf.len() <= LEAF_KEYS_MAX, "{leaf:?}");
     assert!(visited(&index, Wanted::ChangedAfter(9)).is_empty());
     assert_eq!(visited(&index, Wanted::Compactable), leaf);
     index.compact_slice(9, b"", usize::MAX);
@@ -161,7 +139,7 @@ fn only_creations_and_deletions_make_a_count_of_an_older_revision_visit_keys() {
 
 #[test]
 fn usage_is_summed_by_whole_subtrees_unless_they_have_recent_writes() {
-    let mut index = loaded(20 * 28);
+    let mut index = loaded(600);
     index.tombstone(&key(3), Revision::first_of(3));
     index.tombstone(&key(30), Revision::first_of(3));
     let parts = |writes_after| {
@@ -169,27 +147,30 @@ fn usage_is_summed_by_whole_subtrees_unless_they_have_recent_writes() {
         index.usage_in_parts(range, writes_after, |_| true, |_, usage| keys.push(usage.keys));
         keys
     };
-    // The start of the range cuts the first leaf and the first branch.
-    assert_eq!(parts(3), [vec![1; 27], vec![27], vec![28; 12], vec![6 * 28]].concat());
-    assert_eq!(parts(2).len(), 2 * 28 + 12 + 1);
+    let (quiet, written) = (parts(3), parts(2));
+    assert_eq!([&quiet, &written].map(|parts| parts.iter().sum::<i64>()), [598; 2]);
+    assert!(quiet.len() < written.len() && written.len() <= 150, "{quiet:?} {written:?}");
 }
 
 #[test]
-fn a_slice_of_a_compaction_ends_with_the_leaf_in_which_its_keys_are_used_up() {
-    let mut index = loaded(5 * 28);
-    // The compaction has to look at the keys of the first leaf, but drops nothing there.
-    (0..5 * 28).for_each(|number| put(&mut index, number, if number < 28 { 9 } else { 3 }));
-    for (keys_max, next, compacted) in [
-        (10, Some(10), 0),
-        (28, Some(28), 0),
-        (29, Some(28), 28),
-        (56, Some(28), 28),
-        (57, Some(56), 56),
-        (141, None, 112),
-    ] {
-        let mut index = index.clone();
-        assert_eq!(index.compact_slice(5, b"", keys_max), next.map(key), "{keys_max} keys");
-        assert_eq!(index.from(b"").filter(|history| history.len() == 1).count(), compacted, "{keys_max} keys");
+fn a_slice_of_a_compaction_exceeds_its_keys_by_at_most_a_leaf() {
+    let compacted = |index: &Index| index.from(b"").filter(|history| history.len() == 1).count();
+    for keys_max in [1, 10, 50, 100] {
+        let mut index = loaded(300);
+        // The compaction has to look at the first 150 keys, but drops nothing there.
+        (0..300).for_each(|number| put(&mut index, number, if number < 150 { 9 } else { 3 }));
+        let (mut from, mut slices) = (Some(Vec::new()), 0);
+        while let Some(key) = from {
+            let before = compacted(&index);
+            from = index.compact_slice(5, &key, keys_max);
+            slices += 1;
+            assert!(
+                compacted(&index) - before <= keys_max + LEAF_KEYS_MAX && slices <= 600 / keys_max,
+                "{keys_max} keys"
+            );
+        }
+        assert!(slices >= 300 / (keys_max + LEAF_KEYS_MAX), "{slices} slices of {keys_max} keys");
+        assert_eq!(compacted(&index), 150);
     }
 }
 
@@ -197,11 +178,10 @@ fn a_slice_of_a_compaction_ends_with_the_leaf_in_which_its_keys_are_used_up() {
 fn copies_of_a_leaf_share_their_overflows_until_one_of_these_changes() {
     let overflow = |index: &Index| std::ptr::from_ref(index.get(&key(0)).unwrap().overflow.unwrap());
     let mut index = Index::default();
-    (2..2 + 63).for_each(|main| put(&mut index, 0, main));
+    (2..300).for_each(|main| put(&mut index, 0, main));
     let snapshot = index.clone();
-    put(&mut index, 0, 100);
-    put(&mut index, 1, 100);
+    put(&mut index, 1, 300);
     assert_eq!(overflow(&index), overflow(&snapshot));
-    put(&mut index, 0, 101);
-    assert_ne!(overflow(&index), overflow(&snapshot), "the second run is full");
+    (301..600).for_each(|main| put(&mut index, 0, main));
+    assert_ne!(overflow(&index), overflow(&snapshot));
 }

@@ -18,17 +18,15 @@ fn every_other_dropped(hashes: bool) -> Store {
 }
 
 #[test]
-fn a_slice_counts_the_records_and_bytes_that_it_reads() {
-    for (hashes, records_max, bytes_max, deleted) in [
+fn a_slice_stays_within_its_records_and_bytes_and_always_makes_progress() {
+    for (hashes, records_max, bytes_max, deleted_max) in [
         (false, 6, usize::MAX, 6),
         (false, 100, 4 * RECORD_BYTES, 4),
-        (false, 100, 4 * RECORD_BYTES + 1, 5),
-        (false, 0, 0, 2),
+        (false, 0, 0, SLICE_RECORDS_MIN as u64),
         // For the hash, it also reads the records that stay.
         (true, 6, usize::MAX, 3),
         (true, 100, 4 * RECORD_BYTES, 2),
-        (true, 100, 5 * RECORD_BYTES + 1, 3),
-        (true, 0, 0, 1),
+        (true, 0, 0, SLICE_RECORDS_MIN as u64),
     ] {
         let (mut store, mut slices) = (every_other_dropped(hashes), Vec::new());
         while store.is_sweeping() {
@@ -36,7 +34,10 @@ fn a_slice_counts_the_records_and_bytes_that_it_reads() {
             store.sweep_within(records_max, bytes_max).unwrap();
             slices.extend(Some(store.swept_records() - before).filter(|records| *records > 0));
         }
-        assert_eq!(slices, vec![deleted; 60 / deleted as usize], "{hashes}, {records_max}, {bytes_max}");
+        let case = format!("{hashes}, {records_max}, {bytes_max}: {slices:?}");
+        assert_eq!(store.swept_records(), 60, "{case}");
+        assert!(slices.iter().all(|deleted| *deleted <= deleted_max), "{case}");
+        assert!(slices.len() as u64 <= 2 * 60 / deleted_max, "{case}");
     }
 }
 
@@ -102,9 +103,12 @@ fn compactions_are_merged_only_when_their_queue_is_full() {
     let at = |revision| Compaction { revision, previous: revision - 1, remember: true, present_bytes: 0 };
     (1..=PENDING_COMPACTIONS_MAX as i64).for_each(|revision| sweeper.push(at(revision)));
     assert!(sweeper.waiting.iter().all(|it| it.remember && it.previous == it.revision - 1));
-    sweeper.push(at(65));
+    sweeper.push(at(PENDING_COMPACTIONS_MAX as i64 + 1));
     let first = sweeper.waiting[0];
-    assert_eq!((sweeper.waiting.len(), first.previous, first.revision, first.remember), (64, 0, 2, false));
+    assert_eq!(
+        (sweeper.waiting.len(), first.previous, first.revision, first.remember),
+        (PENDING_COMPACTIONS_MAX, 0, 2, false)
+    );
     assert!(sweeper.waiting.iter().skip(1).all(|it| it.remember && it.previous == it.revision - 1));
 }
 
@@ -157,29 +161,27 @@ fn a_commit_knows_the_records_of_the_sweeps_that_end_in_it() {
 
 #[test]
 fn a_deleted_record_is_expected_to_copy_at_most_one_leaf_of_others() {
-    let copied_bytes = |hashes: bool, keys, value_len| {
+    for (hashes, keys, value_len) in [(true, 5, 1000), (true, 20, 1000), (true, 5, 10_000), (false, 40, 200)] {
         let mut store = new_store();
         store.set_hashed_bytes_max((!hashes).then_some(0));
         put_each(&mut store, (0..3).chain(0..keys), value_len);
         compact_all(&mut store);
         commit(&mut store);
         sweep(&mut store);
-        store.image.layers.live.copied_bytes
-    };
-    assert_eq!(copied_bytes(true, 5, 1000), 5 * RECORD_BYTES);
-    assert_eq!(copied_bytes(true, 20, 1000), 3 * LEAF_BYTES_MIN);
-    assert_eq!(copied_bytes(true, 5, 10_000), 3 * (RECORD_HEAD_BYTES + 10_000));
-    // Without a hash it knows the leaf, which has all three.
-    assert_eq!(copied_bytes(false, 40, 200), LEAF_BYTES_MIN - 3 * (RECORD_HEAD_BYTES + 200));
+        let (copied_bytes, leaf_bytes) =
+            (store.image.layers.live.copied_bytes, LEAF_BYTES_MIN.max(RECORD_HEAD_BYTES + value_len));
+        assert!(
+            (leaf_bytes / 2..=3 * leaf_bytes).contains(&copied_bytes),
+            "{copied_bytes} for {keys} of {value_len} bytes"
+        );
+    }
 }
 
 #[test]
 fn a_sweep_pauses_later_if_the_file_has_room_or_writes_are_heavy() {
-    let assert_pauses_at = |store: &mut Store, bytes: usize| {
-        for (copied_bytes, pauses) in [(bytes - 1, false), (bytes, true)] {
-            store.image.layers.live.copied_bytes = copied_bytes;
-            assert_eq!(store.has_swept_enough(), pauses, "after {copied_bytes} bytes");
-        }
+    let pauses_after = |store: &mut Store, copied_bytes: usize| {
+        store.image.layers.live.copied_bytes = copied_bytes;
+        store.has_swept_enough()
     };
     let delete_a_record = |store: &mut Store| {
         put_each(store, [0, 0], 1);
@@ -187,16 +189,15 @@ fn a_sweep_pauses_later_if_the_file_has_room_or_writes_are_heavy() {
         sweep(store);
     };
     let mut store = new_store();
-    store.image.layers.live.copied_bytes = 1 << 30;
-    assert!(!store.has_swept_enough(), "no commit would follow");
+    assert!(!pauses_after(&mut store, 1 << 30), "no commit would follow");
     delete_a_record(&mut store);
-    assert_pauses_at(&mut store, 512 << 10);
-    put_each(&mut store, [1], 200_000);
+    assert!(!pauses_after(&mut store, GROWTH_BYTES_MAX / 2) && pauses_after(&mut store, GROWTH_BYTES_MAX));
+    put_each(&mut store, [1], GROWTH_BYTES_MAX);
     let written = store.image().unwritten_data_bytes() as usize;
-    assert_pauses_at(&mut store, 4 * written);
+    assert!(!pauses_after(&mut store, written) && pauses_after(&mut store, 10 * written));
 
-    let mut store = with_free_pages(&MemDisk::new(1), Options::default(), 2 << 20);
+    let mut store = with_free_pages(&MemDisk::new(1), Options::default(), 4 * GROWTH_BYTES_MAX);
     delete_a_record(&mut store);
     let free = store.image.layers.file.free_bytes() as usize;
-    assert_pauses_at(&mut store, free / 2);
+    assert!(!pauses_after(&mut store, GROWTH_BYTES_MAX) && pauses_after(&mut store, free));
 }

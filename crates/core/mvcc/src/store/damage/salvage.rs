@@ -364,7 +364,7 @@ mod tests {
         let db = Db::open(Arc::new(disk::MemDisk::new(1)), Path::new("/new"), bolt::Options::default()).unwrap();
         let mut copy = NewFile { db, tx: None, bytes: 0, sums: Note::default() };
         copy.tx().unwrap().create_bucket_if_missing(b"bucket").unwrap();
-        for (key, value_len, is_committed) in [("k1", (8 << 20) - 5, false), ("k2", 1, true), ("k3", 1, false)] {
+        for (key, value_len, is_committed) in [("k1", BATCH_BYTES - 5, false), ("k2", 1, true), ("k3", 1, false)] {
             copy.put(b"bucket", key.into(), vec![0; value_len].into()).unwrap();
             assert_eq!(copy.tx.is_none(), is_committed, "{key}");
         }

@@ -130,15 +130,18 @@ mod tests {
 
     #[test]
     fn a_block_ends_after_the_field_that_fills_it() {
-        // With the header and the three bytes of its length, the string leaves one byte.
-        let (file, string) = (new_file(), vec![7; (1 << 20) - HEADER_BYTES - 3 - 1]);
+        // With the header and its length, the string leaves one byte.
+        let (file, string) =
+            (new_file(), vec![7; BLOCK_BYTES - HEADER_BYTES - prost::length_delimiter_len(BLOCK_BYTES) - 1]);
         let mut out = BlockWriter::new(file.clone());
         out.bytes(&string).and_then(|()| out.number(1)).unwrap();
         assert_eq!(file.len().unwrap(), 0);
         out.number(2).unwrap();
-        assert_eq!(file.len().unwrap(), 1 << 20);
+        assert_eq!(file.len().unwrap(), BLOCK_BYTES as u64);
         out.flush().unwrap();
-        assert_eq!(out.checksum(), crc32c::crc32c(&[&[0xf4, 0xff, 0x3f], &string[..], &[1, 2]].concat()));
+        let mut length = Vec::new();
+        prost::encode_length_delimiter(string.len(), &mut length).unwrap();
+        assert_eq!(out.checksum(), crc32c::crc32c(&[&length[..], &string[..], &[1, 2]].concat()));
 
         let mut input = BlockReader::new(file);
         assert!(input.bytes().unwrap() == string);

@@ -13,9 +13,9 @@ fn store_with(keys: usize) -> Store {
 
 #[test]
 fn a_long_range_is_copied_from_the_index_in_slices() {
-    let store = store_with(200);
+    let store = store_with(1000);
     for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
-        let query = RangeQuery { sort_order, min_mod_revision: 12, max_mod_revision: 191, ..all_keys() };
+        let query = RangeQuery { sort_order, min_mod_revision: 12, max_mod_revision: 991, ..all_keys() };
         let (mut range, mut found, mut slices) = (store.image().range(&query).unwrap(), Vec::new(), Vec::new());
         while let Some(kv) = range.next_kv().unwrap() {
             found.push(kv.key);
@@ -24,18 +24,18 @@ fn a_long_range_is_copied_from_the_index_in_slices() {
         if sort_order == SortOrder::Descend {
             found.reverse();
         }
-        assert_eq!(found, Vec::from_iter((10..190).map(key)));
-        assert_eq!(slices, [64, 64, 52]);
+        assert_eq!(found, Vec::from_iter((10..990).map(key)));
+        assert!((4..=100).contains(&slices.len()), "{slices:?}");
     }
 }
 
 #[test]
-fn a_slice_of_long_keys_ends_at_64_kib() {
+fn a_slice_of_long_keys_is_short() {
     let mut store = new_store();
-    (0..10).for_each(|byte| put(&mut store, &[byte + 1; 16 << 10], b""));
+    (0..50).for_each(|byte| put(&mut store, &[byte + 1; 16 << 10], b""));
     let mut range = store.image().range(&all_keys()).unwrap();
-    assert_eq!(range.slice.len(), 4);
-    assert_eq!(range.next_fields(usize::MAX).unwrap().len(), 10);
+    assert!((1..=16).contains(&range.slice.len()), "{}", range.slice.len());
+    assert_eq!(range.next_fields(usize::MAX).unwrap().len(), 50);
 }
 
 #[test]

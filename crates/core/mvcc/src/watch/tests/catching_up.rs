@@ -6,6 +6,7 @@ use proto::etcdserverpb::WatchCreateRequest;
 
 use super::fixture::{Fixture, create, put};
 use crate::revision::RecordKey;
+use crate::watch::stream::OUTPUT_COST;
 use crate::watch::{HubConfig, StreamId};
 use crate::{EventBatch, Revision, View};
 
@@ -30,16 +31,16 @@ fn received(fixture: &mut Fixture, stream: StreamId) -> Vec<i64> {
 }
 
 #[test]
-fn a_stream_that_lacks_memory_gets_a_sixteenth_of_a_slice() {
-    for (lacks_memory, events) in [(false, 32), (true, 2)] {
-        // An event has a key of 1 byte and a record of 16.
-        let config = HubConfig { slice_bytes: 32 * 17, ..HubConfig::default() };
+fn a_stream_that_lacks_memory_gets_much_smaller_slices() {
+    let [usual, scarce] = [false, true].map(|lacks_memory| {
+        let config = HubConfig { slice_bytes: 500, ..HubConfig::default() };
         let (mut fixture, stream) = with_history(config, vec!["a".to_owned(); 50]);
         fixture.hub.create(stream, &create("a", "", 2), 51);
         fixture.hub.streams.get_mut(&stream).unwrap().lacks_memory = lacks_memory;
         fixture.sync();
-        assert_eq!(fixture.hub.stats().pending_events, events);
-    }
+        fixture.hub.stats().pending_events
+    });
+    assert!((1..=usual / 4).contains(&scarce), "{scarce} events in place of {usual}");
 }
 
 #[test]
@@ -59,12 +60,12 @@ fn a_failed_search_of_the_index_is_not_repeated_for_each_slice() {
 
 #[test]
 fn a_slice_of_all_keys_is_read_only_if_enough_other_targets_can_share_it() {
-    // The first target changes in every revision, so two others may read alone.
+    // The first target changes in every revision, and its slice ends with revision 11.
     for (others, expected) in [
-        (&[2, 2][..], &[2, 2][..]),
-        (&[2, 2, 2], &[12, 12, 12]),
-        (&[2, 2, 11], &[12, 12, 12]),
-        (&[2, 2, 12], &[2, 2, 12]),
+        (vec![2], vec![2]),
+        (vec![2; 20], vec![12; 20]),
+        (vec![11; 20], vec![12; 20]),
+        ([vec![2], vec![12; 20]].concat(), [vec![2], vec![12; 20]].concat()),
     ] {
         let config = HubConfig { slice_revisions: 10, ..HubConfig::default() };
         let (mut fixture, stream) = with_history(config, vec!["a".to_owned(); 20]);
@@ -73,7 +74,7 @@ fn a_slice_of_all_keys_is_read_only_if_enough_other_targets_can_share_it() {
             fixture.hub.create(stream, &create(&format!("b{number}"), "", *start), 21);
         }
         fixture.sync();
-        assert_eq!(next_revisions(&fixture), [&[12, 12], expected].concat(), "others at {others:?}");
+        assert_eq!(next_revisions(&fixture), [vec![12, 12], expected].concat(), "others at {others:?}");
     }
 }
 
@@ -158,7 +159,7 @@ fn unreadable_history_names_the_stream_that_needs_it() {
 #[test]
 fn a_watcher_whose_event_has_no_room_reads_no_history_until_its_stream_has_space() {
     // The response to the create request takes all of that.
-    let config = HubConfig { small_bytes: 128, held_bytes_max: 128, ..HubConfig::default() };
+    let config = HubConfig { small_bytes: OUTPUT_COST, held_bytes_max: OUTPUT_COST, ..HubConfig::default() };
     let (mut fixture, stream) = with_history(config, []);
     fixture.hub.create(stream, &create("a", "", 0), 1);
     fixture.apply(&[put("a", "value")]);

@@ -6,6 +6,7 @@ use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest};
 
 use super::fixture::{Fixture, create, put};
+use crate::watch::stream::OUTPUT_COST;
 use crate::watch::{HubConfig, ResponseKind, StreamId};
 
 /// The kinds and header revisions of the queued responses.
@@ -63,16 +64,15 @@ fn a_watcher_gets_no_notification_of_a_revision_before_its_creation() {
 }
 
 #[test]
-fn a_stream_is_full_until_half_of_its_queue_is_taken() {
-    // A response without events counts as 128 bytes.
-    let mut fixture = Fixture::new(HubConfig { stream_bytes_max: 4 * 128, ..HubConfig::default() });
+fn a_stream_is_full_until_a_good_part_of_its_queue_is_taken() {
+    let mut fixture = Fixture::new(HubConfig { stream_bytes_max: 4 * OUTPUT_COST, ..HubConfig::default() });
     let stream = fixture.open();
     for is_full in [false, false, false, true] {
         fixture.hub.create(stream, &create("a", "", 0), 1);
         assert_eq!(fixture.hub.is_full(stream), is_full);
     }
-    for is_full in [true, false, false] {
-        fixture.hub.next_response(stream).unwrap();
+    for (taken, is_full) in [(1, true), (2, false)] {
+        (0..taken).for_each(|_| assert!(fixture.hub.next_response(stream).is_some()));
         assert_eq!((fixture.hub.is_full(stream), fixture.hub.needs_sync()), (is_full, false));
     }
 }

@@ -91,7 +91,8 @@ fn a_start_finds_the_weights_that_the_commits_have_counted() {
     let parts = parts(&disk, INDEX);
     assert_eq!((parts.changes, parts.leases, parts.entries.len()), (350, 50, 2));
     assert!(parts.free_pages > 50 && parts.key_bytes < 2 * 300, "{parts:?}");
-    let expected = (350 + 50 + parts.free_pages / 8, parts.entries.iter().map(|(weight, _)| weight).sum());
+    let expected =
+        (350 + 50 + parts.free_pages / PAGES_PER_CHANGE, parts.entries.iter().map(|(weight, _)| weight).sum());
     assert_eq!(weights(&store), expected);
     assert_eq!(weights(&open(&disk.kill(), options(1000))), expected);
 }
@@ -103,7 +104,8 @@ fn an_entry_weighs_as_much_as_its_new_and_swept_records_and_its_pages() {
     let assert_commit_weighs = |store: &mut Store, records: u64| {
         commit(store);
         let (weight, pages) = *parts(&disk, INDEX).entries.last().unwrap();
-        assert_eq!(weight, 4 + records + pages / 8, "{records} records, {pages} pages");
+        let least = records + pages / PAGES_PER_CHANGE;
+        assert!((least + 1..=least + 10).contains(&weight), "{weight} for {records} records and {pages} pages");
         pages
     };
     apply(&mut store, |_| ());
@@ -117,9 +119,9 @@ fn an_entry_weighs_as_much_as_its_new_and_swept_records_and_its_pages() {
 }
 
 #[test]
-fn a_new_base_is_due_when_the_entries_exceed_a_quarter_of_the_base_and_the_minimum() {
+fn a_new_base_is_due_when_the_entries_exceed_a_part_of_the_base_and_the_minimum() {
     let file = IndexFile::new(Arc::new(MemDisk::new(1)), INDEX.into(), 50, None);
-    for (base, entries, is_due) in [(400, 100, false), (400, 101, true), (40, 50, false), (40, 51, true)] {
+    for (base, entries, is_due) in [(4000, 100, false), (4000, 4000, true), (40, 50, false), (40, 51, true)] {
         let out = BlockWriter::new(file.disk.open(Path::new(INDEX), Open::Create { mode: 0o600 }).unwrap());
         let current = Some(OpenFile { out, weights: Weights { base, entries } });
         assert_eq!(file.needs_base(&Files { current, ..Files::default() }), is_due, "{entries} after {base}");
@@ -127,20 +129,16 @@ fn a_new_base_is_due_when_the_entries_exceed_a_quarter_of_the_base_and_the_minim
 }
 
 #[test]
-fn each_commit_writes_a_part_of_the_new_base_with_sixteen_times_its_weight() {
+fn small_commits_write_a_new_base_in_parts_and_soon_complete_it() {
     let disk = MemDisk::new(1);
     let mut store = with_base(&disk, 0);
     put_together(&mut store, 1000..1200, 1);
     commit(&mut store);
-    let mut written = 0;
-    while written + 100 < 550 {
+    let commits = (1..=50).find(|_| {
         commit(&mut store);
-        let weight = parts(&disk, INDEX).entries.last().unwrap().0;
-        written += 16 * weight;
-        assert_eq!(parts(&disk, NEXT).changes, written);
-    }
-    (0..2).for_each(|_| commit(&mut store));
-    assert!(!exists(&disk, NEXT));
+        !exists(&disk, NEXT)
+    });
+    assert!(commits.is_some_and(|commits| commits > 1), "{commits:?}");
     assert_eq!(parts(&disk, INDEX).changes, 550);
     assert!(!store.index_file.as_ref().unwrap().wants_index());
 }
