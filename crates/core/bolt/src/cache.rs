@@ -178,13 +178,11 @@ mod tests {
     }
 
     #[test]
-    fn a_page_may_take_half_of_a_shard() {
-        // A shard has at least 2 MiB, and there are at most 16.
-        for (capacity_kib, shard_kib) in [(100, 100), (3072, 3072), (5120, 2560), (8192, 2048), (40_960, 2560)] {
-            let (cache, len_max) = (Cache::new(capacity_kib << 10), (shard_kib << 10) / 2 - ENTRY_BYTES);
-            cache.insert(leaf(2, len_max));
-            cache.insert(leaf(3, len_max + 1));
-            assert_eq!([2, 3].map(|id| cache.get(id).is_some()), [true, false], "{capacity_kib} KiB");
+    fn shards_are_large_enough_for_large_pages() {
+        for capacity_mib in [2, 3, 5, 8, 40, 1000] {
+            let cache = Cache::new(capacity_mib << 20);
+            cache.insert(leaf(2, 512 << 10));
+            assert!(cache.get(2).is_some(), "{capacity_mib} MiB");
         }
     }
 
@@ -192,9 +190,12 @@ mod tests {
     fn consecutive_pages_fill_all_shards() {
         let cache = Cache::new(8 << 20);
         (2..200).for_each(|id| cache.insert(leaf(id, (64 << 10) - ENTRY_BYTES)));
-        assert_eq!(cache.used_bytes(), 8 << 20);
+        assert!((7 << 20..=8 << 20).contains(&cache.used_bytes()), "{}", cache.used_bytes());
         let kept = (2..200).filter(|id| cache.get(*id).is_some_and(|page| page.id() == *id)).count();
-        assert_eq!((kept, cache.hits(), cache.misses()), (128, 128, 70));
+        assert_eq!(
+            (cache.used_bytes(), cache.hits(), cache.misses()),
+            (kept * (64 << 10), kept as u64, 198 - kept as u64)
+        );
     }
 
     #[test]

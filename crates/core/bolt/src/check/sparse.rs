@@ -98,7 +98,10 @@ mod tests {
         let node = crate::write::Node::leaf_of(&["a", "b"].map(|key| (key.into(), vec![1; 20_000].into())));
         let (sound, len) = (node.encode(9, 0, node.size()), node.size());
         let values = [49, 20_050];
-        assert_eq!(gaps_in_page(&sound, len), Some(values.map(|at| at + 1024..at + 20_000 - 64).to_vec()));
+        assert_eq!(
+            gaps_in_page(&sound, len),
+            Some(values.map(|at| at + HEAD_BYTES..at + 20_000 - TAIL_BYTES).to_vec())
+        );
         assert_eq!(gaps_in_page(&sound, len - 1), None);
         // The kind of the page, and the position of each key.
         for at in [8, 20, 36] {

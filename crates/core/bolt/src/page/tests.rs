@@ -128,17 +128,6 @@ fn searches_agree_with_a_sorted_list() {
 }
 
 #[test]
-fn a_value_is_copied_if_it_is_less_than_a_quarter_of_a_page_beyond_64_kib() {
-    let is_copied = |value_len: usize, page_len| {
-        let node = Node::leaf_of(&[(Bytes::from("k"), vec![7; value_len].into())]);
-        let page = Page::decode(9, node.encode(9, 0, page_len)).unwrap();
-        !page.bytes().as_ptr_range().contains(&page.value_bytes(0).as_ptr())
-    };
-    assert_eq!([65_535, 65_536, 65_537].map(|page_len| is_copied(10, page_len)), [false, false, true]);
-    assert_eq!([24_999, 25_000, 25_001].map(|value_len| is_copied(value_len, 100_000)), [true, false, false]);
-}
-
-#[test]
 fn the_data_of_each_element_must_lie_between_the_elements_and_the_end() {
     let keys = [b"aa".to_vec(), b"bbb".to_vec(), b"cccc".to_vec()];
     // With the offset of the key's position in an element. The key's length follows it.

@@ -226,6 +226,9 @@ fn piece_len(sizes: &[usize], sum: usize, page_size: usize, threshold: usize) ->
 mod tests {
     use super::*;
 
+    /// The smallest element that gets a leaf of its own.
+    const LARGE: usize = OWN_LEAF_PAGES_MIN * 1024;
+
     fn leaf(sizes: &[usize]) -> Node {
         let item = |(i, size): (usize, &usize)| LeafElement {
             flags: 0,
@@ -261,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_large_value_has_a_leaf_of_its_own() {
-        assert_eq!(split(&[30, 30, 40_000, 40_000, 30], 90), [2, 1, 1, 1]);
+        assert_eq!(split(&[30, 30, 2 * LARGE, 2 * LARGE, 30], 90), [2, 1, 1, 1]);
     }
 
     #[test]
@@ -279,9 +282,9 @@ mod tests {
         assert_eq!(split(&[200, 200, 200, 200, 209], 50), [2, 3]);
         assert_eq!(split(&[100, 100, 296, 100, 500, 100], 50), [3, 3]);
         assert_eq!(split(&[100, 100, 297, 100, 500, 100], 50), [2, 4]);
-        assert_eq!(split(&[30, 32 * 1024 - 1, 30], 50), [3]);
-        assert_eq!(split(&[30, 32 * 1024, 30], 50), [1, 1, 1]);
-        assert_eq!(split(&[30, 32 * 1024 - 1, 40_000], 50), [2, 1]);
+        assert_eq!(split(&[30, LARGE - 1, 30], 50), [3]);
+        assert_eq!(split(&[30, LARGE, 30], 50), [1, 1, 1]);
+        assert_eq!(split(&[30, LARGE - 1, 2 * LARGE], 50), [2, 1]);
     }
 
     #[test]
@@ -314,7 +317,7 @@ mod tests {
 
     #[test]
     fn only_a_leaf_of_large_values_stays_apart() {
-        let nodes = [leaf(&[32 * 1024]), leaf(&[32 * 1024 - 1]), leaf(&[40_000, 30]), branch(&[32 * 1024])];
+        let nodes = [leaf(&[LARGE]), leaf(&[LARGE - 1]), leaf(&[2 * LARGE, 30]), branch(&[LARGE])];
         assert_eq!(nodes.map(|node| node.has_only_large_values(1024)), [true, false, false, false]);
     }
 }

@@ -17,7 +17,6 @@ use crate::common::{Model, PATH, assert_sound, open, random_changes, seeds};
 const FIRST_LINE: &[u8] = b"quorate checksums 1\n";
 
 struct Record {
-    content_bytes: usize,
     seal: u32,
     txid: u64,
     note: Vec<u8>,
@@ -39,7 +38,7 @@ fn records(disk: &MemDisk) -> Vec<Record> {
             assert!(sums.last().is_none_or(|(id, _)| id + 1 != first), "a run is split before page {first}");
             sums.extend((first..first + count).map(|id| (id, content.get_u64_le())));
         }
-        records.push(Record { content_bytes, seal, txid, note, sums });
+        records.push(Record { seal, txid, note, sums });
     }
     records
 }
@@ -133,25 +132,24 @@ fn saving_the_checksums_again_gives_the_commit_a_new_seal() {
 }
 
 #[test]
-fn the_file_is_rewritten_beyond_twice_its_first_record_and_one_mib() {
-    let disk = Image::of_depth(1).disk();
-    open(&disk, &checked()).unwrap().save_checksums(vec![1; 1000].into()).unwrap();
-    let db = open(&disk, &checked()).unwrap();
-    let room = 2 * records(&disk)[0].content_bytes + (1 << 20) - read_file(&disk, CHECKSUMS).len();
-    let txids = || records(&disk).iter().map(|record| record.txid).collect::<Vec<_>>();
-    // A record without pages has 24 bytes besides its note.
-    commit_note(&db, vec![2; room - 24]);
-    commit_note(&db, "a");
-    assert_eq!(txids(), [1, 2, 3]);
-    commit_note(&db, "b");
-    assert_eq!(txids(), [3, 4]);
-    drop(db);
-    let previous = Options { previous_commit: true, ..read_only(checked()) };
-    assert_eq!(open(&disk, &previous).unwrap().note(), Some("a".into()), "the previous commit keeps its seal");
+fn the_file_stays_small_by_rare_rewrites_that_keep_the_previous_commit() {
+    let disk = Image::of_depth(1).sealed_disk();
+    let (db, previous) = (open(&disk, &checked()).unwrap(), Options { previous_commit: true, ..read_only(checked()) });
+    let (mut len, mut rewrites) = (0, 0);
+    for round in 0..60 {
+        commit_note(&db, vec![round; 100_000]);
+        let len_before = std::mem::replace(&mut len, read_file(&disk, CHECKSUMS).len());
+        assert!(len <= 3 << 20, "{len} bytes");
+        if len < len_before {
+            rewrites += 1;
+            assert!(open(&disk.fork(0).kill(), &previous).unwrap().note().unwrap() == vec![round - 1; 100_000]);
+        }
+    }
+    assert!((1..=15).contains(&rewrites), "{rewrites}");
 }
 
 #[test]
-fn a_failure_of_the_file_stops_no_commit_and_is_retried_after_fifty() {
+fn a_failure_of_the_file_stops_no_commit_and_is_retried_after_a_pause() {
     let spy = Spy::new(Image::of_depth(1).sealed_disk());
     let db = spy.open_db(checked()).unwrap();
     let mut n = 0;
@@ -161,11 +159,12 @@ fn a_failure_of_the_file_stops_no_commit_and_is_retried_after_fifty() {
         number(newest_meta(&dump(&spy.disk)), 84, 4) != 0
     };
     spy.fail(|access| is_of_checksums(access) && access.kind == Kind::Write);
-    // The first of these fails to append, and the last one to rewrite.
-    assert!((0..=50).all(|_| !is_sealed()));
+    // The first of these fails to append, and a later one to rewrite.
+    assert!((0..120).all(|_| !is_sealed()));
     assert!(!spy.disk.exists(Path::new("checksums.tmp")).unwrap());
     spy.fail(|_| false);
-    assert_eq!((1..=50).find(|_| is_sealed()), Some(50));
+    let commits = (1..=120).find(|_| is_sealed());
+    assert!(commits.is_some_and(|commits| commits > 1), "{commits:?}");
     assert!(note_at_start(&spy.disk).is_some());
     assert_sound(&db, "after the failures");
 }

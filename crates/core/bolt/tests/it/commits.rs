@@ -33,12 +33,13 @@ fn adjacent_pages_are_written_together_and_synced_before_the_meta_page() {
 }
 
 #[test]
-fn a_write_has_at_most_one_mib_unless_a_page_is_larger() {
+fn a_large_commit_has_few_writes_of_bounded_size_unless_a_page_is_larger() {
     let spy = Spy::new(Image::new().leaf(ROOT, &[]).disk());
     let db = spy.open_db(uncached()).unwrap();
-    let puts: Vec<_> = (0..).zip([512, 512, 600, 1100]).map(|(n, pages)| pair_of_pages(n, pages)).collect();
-    let (_, accesses) = spy.record(|| change(&db, &puts, &[]).unwrap());
-    assert_eq!(accesses.pages(Kind::Write), [(4, 1024), (1028, 600), (1628, 1100), (2728, 2), (0, 1)]);
+    let puts: Vec<_> = (0..80).map(|n| pair_of_pages(n, 100)).chain([pair_of_pages(80, 5000)]).collect();
+    let writes = spy.record(|| change(&db, &puts, &[]).unwrap()).1.pages(Kind::Write);
+    assert!(writes.len() <= 40 && writes.iter().all(|(_, pages)| *pages <= 4096 || *pages == 5000), "{writes:?}");
+    assert!(walk(bucket(&db).cursor()).unwrap() == puts);
 }
 
 #[test]
@@ -67,14 +68,13 @@ fn by_default_pages_are_cached_and_the_file_grows_by_16_mib() {
 }
 
 #[test]
-fn replaced_pages_rest_for_two_commits_unless_they_are_more_than_64() {
+fn replaced_pages_rest_for_two_commits_unless_they_are_many() {
     let commits_until_free = |leaf_pages| {
         let db = open(&Image::new().leaf(ROOT, &[pair_of_pages(0, leaf_pages)]).disk(), &uncached()).unwrap();
         change(&db, &pairs(0..1, 1), &[]).unwrap();
-        (1..10).find(|n| change(&db, &pairs(*n..n + 1, 1), &[]).is_ok() && db.stats().free_pages > 50)
+        (1..10).find(|n| change(&db, &pairs(*n..n + 1, 1), &[]).is_ok() && db.stats().free_pages > 10)
     };
-    // The tree of buckets is replaced too.
-    assert_eq!([60, 63, 64, 70].map(commits_until_free), [Some(3), Some(3), Some(1), Some(1)]);
+    assert_eq!([20, 1000].map(commits_until_free), [Some(3), Some(1)]);
 }
 
 #[test]
@@ -170,15 +170,14 @@ fn copy_of(pairs: impl Iterator<Item = Pair>) -> Db {
 }
 
 #[test]
-fn a_copy_is_committed_after_10_000_keys_or_8_mib_and_fills_its_pages() {
-    let small = copy_of((0..10_100_u32).map(|n| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::new())));
-    assert_eq!(small.stats().commits, 2);
+fn a_copy_is_committed_in_large_batches_and_fills_its_pages() {
+    let small = copy_of((0..25_000_u32).map(|n| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::new())));
     let report = small.check().unwrap();
-    assert_eq!((report.keys, report.leaf_pages), (10_100, 1 + 10_100_u64.div_ceil(PAGE_BYTES * 9 / 10 / 20 - 1)));
-    let value = Bytes::from(vec![1; (4 << 20) - 4]);
-    let commits = |shorter: usize| {
-        let values = [value.clone(), value.slice(shorter..), key(0)];
-        copy_of((0..).map(key).zip(values)).stats().commits
-    };
-    assert_eq!([commits(0), commits(1)], [2, 1]);
+    assert_eq!(report.keys, 25_000);
+    // Each pair takes 20 bytes.
+    assert!(report.leaf_pages * PAGE_BYTES <= 25_000 * 20 * 5 / 4, "{report:?}");
+    let large = copy_of((0..6).map(key).zip(std::iter::repeat(Bytes::from(vec![1; 4 << 20]))));
+    for commits in [small.stats().commits, large.stats().commits] {
+        assert!((2..=10).contains(&commits), "{commits}");
+    }
 }

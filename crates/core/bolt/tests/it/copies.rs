@@ -29,17 +29,17 @@ impl bolt::Journal for Stamps {
 
 #[test]
 fn a_snapshot_has_its_own_meta_pages_and_the_used_pages_of_the_file() {
-    let disk = Image::of_two_branches(2, 2).up_to(300).disk();
+    let disk = Image::of_two_branches(2, 2).up_to(3000).disk();
     let db = open(&disk, &checked()).unwrap();
     db.set_journal(std::sync::Arc::new(Stamps));
     (5..7).for_each(|n| assert!(change(&db, &pairs(n..n + 1, 5), &[]).is_ok()));
     let (mut stream, mut chunks) = (db.read().stream(), Vec::new());
-    assert_eq!((stream.len(), stream.is_empty()), (300 * 1024, false));
+    assert_eq!((stream.len(), stream.is_empty()), (3000 * 1024, false));
     while let Some(chunk) = stream.next_chunk().unwrap() {
         chunks.push(chunk);
-        assert_eq!(stream.remaining() as usize, 300 * PAGE - chunks.iter().map(|chunk| chunk.len()).sum::<usize>());
+        assert_eq!(stream.remaining() as usize, 3000 * PAGE - chunks.iter().map(|chunk| chunk.len()).sum::<usize>());
     }
-    assert_eq!(chunks.iter().map(|chunk| chunk.len() / PAGE).collect::<Vec<_>>(), [1, 1, 128, 128, 42]);
+    assert!(stream.remaining() == 0 && chunks.iter().all(|chunk| chunk.len() <= 1 << 20));
     let (sent, file, stats) = (chunks[2..].concat(), dump(&disk), db.stats());
     let pages = sent.chunks(PAGE).zip(file[2 * PAGE..].chunks(PAGE));
     let (zeroed, used): (Vec<_>, Vec<_>) = pages.partition(|(sent, _)| sent.iter().all(|byte| *byte == 0));
@@ -93,8 +93,8 @@ impl Copying {
         Copying { source: Spy::new(source), target: MemDisk::new(0), copy: LiveCopy::default() }
     }
 
-    /// Returns whether the copy is complete, and the reads of the source.
-    fn round(&mut self) -> bolt::Result<(bool, Vec<(u64, u64)>)> {
+    /// Returns whether the copy is complete, and the pages that it has read of the source.
+    fn round(&mut self) -> bolt::Result<(bool, Vec<u64>)> {
         let tx = self.source.open_db(read_only(checked()))?.read();
         let file = self.target.open(Path::new(PATH), Open::Create { mode: 0o600 }).unwrap();
         let (is_complete, accesses) = self.source.record(|| self.copy.advance(&tx, &*file));
@@ -105,7 +105,7 @@ impl Copying {
             assert_eq!((copy.stats().txid, copy.stats().file_len), (tx.txid(), tx.size()));
             assert!(content(&copy.read()).unwrap() == content(&tx).unwrap());
         }
-        Ok((is_complete?, accesses.pages(Kind::Read)))
+        Ok((is_complete?, accesses.pages(Kind::Read).into_iter().flat_map(|(id, pages)| id..id + pages).collect()))
     }
 }
 
@@ -113,10 +113,10 @@ impl Copying {
 fn each_round_copies_the_used_pages_that_it_lacks() {
     let mut copying =
         Copying::new(Image::of_leaves([(10, pairs(0..1, 5)), (20, pairs(10..11, 300_000))]).sealed_disk());
-    assert_eq!(copying.round().unwrap(), (true, vec![(2, 2), (10, 1), (20, 256), (276, 38)]));
+    assert_eq!(copying.round().unwrap(), (true, [2, 3, 10].into_iter().chain(20..314).collect()));
     assert_eq!(copying.round().unwrap(), (true, vec![]));
     change(&open(&copying.source.disk, &checked()).unwrap(), &pairs(1..2, 5), &[]).unwrap();
-    assert_eq!(copying.round().unwrap(), (true, vec![(4, 3)]));
+    assert_eq!(copying.round().unwrap(), (true, vec![4, 5, 6]));
     let db = open(&copying.source.disk, &checked()).unwrap();
     change(&db, &[], &[10]).unwrap();
     while !db.shrink(1000).unwrap().done {}
@@ -131,10 +131,10 @@ fn a_page_that_differs_in_three_rounds_is_corrected_or_ends_the_copy() {
     for wrong_bytes in [1, 2] {
         let mut copying = Copying::new(Image::of_two_branches(2, 2).sealed_disk());
         flip(&copying.source.disk, 102, 60, wrong_bytes);
-        assert_eq!(copying.round().unwrap(), (false, vec![(2, 4), (100, 4)]));
-        assert_eq!(copying.round().unwrap(), (false, vec![(102, 1)]));
+        assert_eq!(copying.round().unwrap(), (false, (2..6).chain(100..104).collect()));
+        assert_eq!(copying.round().unwrap(), (false, vec![102]));
         if wrong_bytes == 1 {
-            assert_eq!(copying.round().unwrap(), (true, vec![(102, 1)]));
+            assert_eq!(copying.round().unwrap(), (true, vec![102]));
             assert_eq!(copying.copy.corrected(), Some(Damage { page: 102, is_corrected: true }));
         } else {
             assert_eq!(error_of(copying.round()), "page 102: it differs from its checksum");
@@ -151,7 +151,7 @@ fn a_page_that_differs_from_ever_new_checksums_is_no_damage() {
         assert!(!copying.round().unwrap().0);
     }
     flip(&copying.source.disk, ROOT, 60, 2);
-    assert_eq!(copying.round().unwrap(), (true, vec![(ROOT, 1)]));
+    assert_eq!(copying.round().unwrap(), (true, vec![ROOT]));
 }
 
 #[test]

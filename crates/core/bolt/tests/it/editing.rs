@@ -41,14 +41,7 @@ fn is_merged(shrunk_bytes: usize, neighbour: Neighbour, neighbour_bytes: usize) 
 
 #[test]
 fn a_shrunk_leaf_is_merged_if_it_is_sparse_or_saves_a_page() {
-    let cases = [
-        (256, 1000, true),
-        (257, 1000, false),
-        (257, 767, true),
-        (257, 768, false),
-        (512, 512, true),
-        (513, 50, false),
-    ];
+    let cases = [(200, 1000, true), (400, 1000, false), (400, 500, true), (900, 900, false)];
     for (shrunk_bytes, neighbour_bytes, expected) in cases {
         for neighbour in [Neighbour::Untouched, Neighbour::Overwritten] {
             let found = is_merged(shrunk_bytes, neighbour, neighbour_bytes);

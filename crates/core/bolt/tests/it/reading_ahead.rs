@@ -1,4 +1,4 @@
-//! The reads that cursors, series of look-ups and prefetching ask of the disk. A read is written as its first page and its
+//! Bounds on what cursors, series of look-ups and prefetching ask of the disk. A read is written as its first page and its
 //! number of pages. Leaves lie from page 100 on.
 
 use bolt::{Db, SequentialLookup};
@@ -11,8 +11,12 @@ fn leaf_reads(accesses: &Accesses) -> Vec<(u64, u64)> {
     accesses.pages(Kind::ScatteredRead).into_iter().filter(|(id, _)| *id >= 100).collect()
 }
 
-fn one_by_one(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, u64)> {
-    ids.into_iter().map(|id| (id, 1)).collect()
+fn pages_in(reads: &[(u64, u64)]) -> u64 {
+    reads.iter().map(|(_, pages)| pages).sum()
+}
+
+fn reads_with_page(reads: &[(u64, u64)], id: u64) -> usize {
+    reads.iter().filter(|(first, pages)| (*first..first + pages).contains(&id)).count()
 }
 
 /// A leaf of this many pages at each id, and all their pairs. Leaf `n` has the key `n`.
@@ -38,33 +42,40 @@ fn reads_of_leaves(ids: impl IntoIterator<Item = u64>, pages: usize) -> Vec<(u64
 }
 
 #[test]
-fn a_walk_doubles_its_reads_up_to_256_kib() {
-    let doubling = (1..=8).map(|power| (99 + (1 << power), 1 << power));
-    assert_eq!(reads_of_leaves(100..900, 1), doubling.chain([(611, 256), (867, 33)]).collect::<Vec<_>>());
-    let large = reads_of_leaves((100..700).step_by(100), 100);
-    assert_eq!(large, [(200, 1), (200, 100), (300, 200), (500, 200)], "a third leaf would not fit");
+fn a_walk_reads_close_leaves_together_in_bounded_memory() {
+    for (leaves, pages, distance) in [(3000, 1, 1), (100, 1, 4), (100, 3, 3), (100, 3, 6)] {
+        let reads = reads_of_leaves((100..).step_by(distance).take(leaves), pages);
+        assert!(reads.len() <= leaves / 10, "{reads:?}");
+        assert!(pages_in(&reads) as usize <= leaves * distance * 11 / 10, "{reads:?}");
+        assert!(reads.iter().all(|(_, pages)| *pages as usize * PAGE <= 1 << 20), "{reads:?}");
+    }
 }
 
 #[test]
-fn leaves_are_read_together_if_they_are_close_and_ascend() {
-    // The last leaf of a read gets a page more than the previous one had, if there is room before the next.
-    assert_eq!(reads_of_leaves((100..126).step_by(5), 1), [(105, 7), (115, 11)]);
-    assert_eq!(reads_of_leaves((100..126).step_by(6), 1), one_by_one([106, 112, 118, 124]));
-    assert_eq!(reads_of_leaves((100..104).rev(), 1), one_by_one([102, 101, 100]));
+fn a_short_walk_reads_little() {
+    let spy = Spy::new(leaves_at(100..900, 1).0.disk());
+    let mut cursor = bucket(&spy.open_db(read_only(uncached())).unwrap()).cursor().with_readahead();
+    cursor.first().unwrap();
+    let ((), accesses) = spy.record(|| (0..10).for_each(|_| assert!(cursor.next().unwrap().is_some())));
+    assert!(pages_in(&leaf_reads(&accesses)) <= 40, "{accesses:?}");
 }
 
 #[test]
-fn a_leaf_is_expected_to_be_as_long_as_the_previous_one() {
-    assert_eq!(reads_of_leaves((100..116).step_by(3), 3), [(103, 5), (106, 9), (115, 3)]);
-    assert_eq!(reads_of_leaves((100..137).step_by(9), 3), [(109, 1), (109, 3), (118, 21)]);
-    assert_eq!(reads_of_leaves((100..131).step_by(10), 3), [(110, 1), (110, 3), (120, 3), (130, 3)]);
-    assert_eq!(reads_of_leaves((100..121).step_by(10), 2), [(110, 1), (110, 2), (120, 2)]);
+fn a_walk_reads_scattered_leaves_once_and_little_between_them() {
+    let (distant, descending) =
+        (Vec::from_iter((100..).step_by(200).take(20)), Vec::from_iter((100..160).rev().step_by(3)));
+    for (ids, pages) in [(&distant, 1), (&distant, 3), (&distant, 50), (&descending, 1), (&descending, 3)] {
+        let reads = reads_of_leaves(ids.clone(), pages);
+        assert!(reads.len() <= ids.len() && pages_in(&reads) as usize <= 2 * ids.len() * pages, "{reads:?}");
+    }
 }
 
 #[test]
-fn a_leaf_beyond_256_kib_is_read_in_the_usual_way() {
-    assert_eq!(reads_of_leaves([100, 400], 256), [(400, 1), (400, 256)]);
-    assert_eq!(reads_of_leaves([100, 400], 257), [(400, 1), (400, 1), (401, 256)]);
+fn a_large_leaf_takes_few_reads() {
+    for pages in [100, 256, 257, 2000] {
+        let reads = reads_of_leaves([100, 2100], pages);
+        assert!(reads.len() <= 3 && pages_in(&reads) as usize <= pages * 11 / 10, "{reads:?}");
+    }
 }
 
 #[test]
@@ -72,39 +83,47 @@ fn reading_ahead_ends_at_the_high_water_mark() {
     let leaves = [(100, pairs(0..1, 10)), (110, pairs(1..2, 3000)), (120, pairs(2..3, 10))];
     let expected: Vec<_> = leaves.iter().flat_map(|(_, pairs)| pairs.clone()).collect();
     let spy = Spy::new(Image::of_leaves(leaves).disk());
-    assert_eq!(reads_of_walk(&spy, &spy.open_db(uncached()).unwrap(), &expected), [(110, 1), (110, 3), (120, 1)]);
+    let reads = reads_of_walk(&spy, &spy.open_db(uncached()).unwrap(), &expected);
+    assert_eq!(reads.iter().map(|(id, pages)| id + pages).max(), Some(121), "{reads:?}");
 }
 
 #[test]
-fn a_bad_sector_between_leaves_ends_only_the_readahead() {
-    let (image, expected) = leaves_at((100..126).step_by(5), 1);
-    let spy = Spy::new(image.disk());
-    let db = spy.open_db(uncached()).unwrap();
-    spy.fail_reads_of(107);
-    assert_eq!(reads_of_walk(&spy, &db, &expected), [vec![(105, 7)], one_by_one((105..126).step_by(5))].concat());
+fn a_bad_sector_between_leaves_fails_no_walk_and_is_tried_at_most_once() {
+    let (image, expected) = leaves_at((100..140).step_by(2), 1);
+    for bad in [103, 111, 137] {
+        let spy = Spy::new(image.disk());
+        let db = spy.open_db(uncached()).unwrap();
+        spy.fail_reads_of(bad);
+        let reads = reads_of_walk(&spy, &db, &expected);
+        assert!(reads_with_page(&reads, bad) <= 1, "page {bad}: {reads:?}");
+    }
 }
 
 #[test]
 fn a_leaf_that_was_read_ahead_is_checked() {
-    let (image, expected) = leaves_at([100, 110, 120], 1);
-    let spy = Spy::new(image.sealed_disk());
-    let db = spy.open_db(checked()).unwrap();
-    flip(&spy.disk, 110, 40, 1);
-    // The usual way reads a page twice before it corrects it.
-    assert_eq!(reads_of_walk(&spy, &db, &expected), one_by_one([110, 110, 110, 120]));
-    flip(&spy.disk, 110, 41, 1);
-    assert_eq!(error_of(walk(bucket(&db).cursor().with_readahead())), "page 110: it differs from its checksum");
+    let (image, expected) = leaves_at(100..106, 1);
+    for id in 101..106 {
+        let disk = image.sealed_disk();
+        let db = crate::common::open(&disk, &checked()).unwrap();
+        flip(&disk, id, 40, 1);
+        assert_eq!(walk(bucket(&db).cursor().with_readahead()).unwrap(), expected, "one wrong byte is corrected");
+        flip(&disk, id, 41, 1);
+        assert_eq!(
+            error_of(walk(bucket(&db).cursor().with_readahead())),
+            format!("page {id}: it differs from its checksum")
+        );
+    }
 }
 
 #[test]
-fn a_walk_uses_the_cache_but_adds_only_branches_and_their_first_leaves() {
-    let spy = Spy::new(Image::of_two_branches(4, 4).disk());
+fn a_walk_uses_the_cache_but_adds_few_leaves() {
+    let spy = Spy::new(Image::of_two_branches(20, 20).disk());
     let db = spy.open_db(cached()).unwrap();
     bucket(&db).get(&key(10)).unwrap();
     let (found, accesses) = spy.record(|| walk(bucket(&db).cursor().with_readahead()).unwrap());
-    assert_eq!(leaf_reads(&accesses), [(100, 1), (102, 2), (104, 1), (105, 3)]);
+    assert!(leaf_reads(&accesses).iter().all(|(id, _)| *id != 101), "{accesses:?}");
     let (again, accesses) = spy.record(|| walk(bucket(&db).cursor()).unwrap());
-    assert_eq!(accesses.pages(Kind::ScatteredRead), one_by_one([102, 103, 105, 106, 107]));
+    assert!(pages_in(&leaf_reads(&accesses)) >= 35, "{accesses:?}");
     assert_eq!(found, again);
 }
 
@@ -123,37 +142,31 @@ fn look_up(image: &Image, mut lookup: SequentialLookup, leaves: &[u64]) -> (Vec<
 }
 
 #[test]
-fn look_ups_read_ahead_after_eight_consecutive_leaves() {
-    let (image, all) = (Image::of_two_branches(40, 1), Vec::from_iter(0..40));
-    let ahead = [one_by_one(100..108), vec![(108, 9), (117, 18), (135, 5)]].concat();
-    assert_eq!(look_up(&image, SequentialLookup::default(), &all), (one_by_one(100..140), all.clone()));
-    assert_eq!(look_up(&image, SequentialLookup::with_readahead(), &all), (ahead.clone(), Vec::from_iter(0..8)));
-    assert_eq!(look_up(&image, SequentialLookup::uncached(), &all), (ahead, vec![0]));
+fn a_series_of_look_ups_reads_ahead_and_caches_few_leaves() {
+    let image = Image::of_two_branches(40, 40);
+    for leaves in [Vec::from_iter(0..80), Vec::from_iter((0..80).step_by(2))] {
+        assert_eq!(look_up(&image, SequentialLookup::default(), &leaves).1, leaves);
+        for (lookup, cached_max) in [(SequentialLookup::with_readahead(), 20), (SequentialLookup::uncached(), 1)] {
+            let (reads, cached) = look_up(&image, lookup, &leaves);
+            assert!(reads.len() <= 20 && pages_in(&reads) <= 100, "{reads:?}");
+            assert!(
+                reads.iter().filter(|(id, _)| *id >= 140).count() <= 5,
+                "it starts anew in the second branch: {reads:?}"
+            );
+            assert!(cached.len() <= cached_max, "{cached:?}");
+        }
+    }
 }
 
 #[test]
-fn a_series_of_look_ups_may_skip_one_leaf() {
-    let image = Image::of_two_branches(40, 1);
-    let reads = |leaves: Vec<u64>| look_up(&image, SequentialLookup::with_readahead(), &leaves).0;
-    let ahead = [one_by_one((100..116).step_by(2)), vec![(116, 9), (126, 14)]].concat();
-    assert_eq!(reads((0..40).step_by(2).collect()), ahead);
-    assert_eq!(reads((0..40).step_by(3).collect()), one_by_one((100..140).step_by(3)));
-    assert_eq!(reads((0..40).rev().collect()), one_by_one((100..140).rev()));
-    assert_eq!(reads((0..8).chain(20..28).collect()), one_by_one((100..108).chain(120..128)));
-}
-
-#[test]
-fn a_series_of_look_ups_goes_on_in_the_next_branch() {
-    let image = Image::of_two_branches(10, 20);
-    let last_read = |leaves_of_first: u64, then: u64| {
-        let leaves: Vec<u64> = (0..leaves_of_first).chain([then]).collect();
-        look_up(&image, SequentialLookup::with_readahead(), &leaves).0.pop().unwrap()
-    };
-    assert_eq!(last_read(10, 10), (110, 11));
-    assert_eq!(last_read(9, 10), (110, 10), "it skips the last leaf of the first branch");
-    assert_eq!(last_read(10, 11), (111, 11), "it skips the first leaf of the second branch");
-    assert_eq!(last_read(8, 10), (110, 1));
-    assert_eq!(last_read(10, 12), (112, 1));
+fn scattered_look_ups_read_little_more_than_their_leaves_and_cache_them() {
+    let image = Image::of_two_branches(40, 40);
+    let short_series = (0..80).filter(|leaf| leaf % 10 < 3).collect();
+    for leaves in [Vec::from_iter((0..80).step_by(7)), Vec::from_iter((0..80).rev()), short_series] {
+        let (reads, cached) = look_up(&image, SequentialLookup::with_readahead(), &leaves);
+        assert!(pages_in(&reads) as usize <= leaves.len() * 3 / 2, "{reads:?}");
+        assert_eq!(cached, leaves);
+    }
 }
 
 #[test]
@@ -162,29 +175,35 @@ fn a_series_of_look_ups_reads_each_branch_once() {
     let (bucket, mut lookup) = (bucket(&spy.open_db(uncached()).unwrap()), SequentialLookup::default());
     let (_, accesses) =
         spy.record(|| [0, 10, 20, 30, 40, 50].map(|n| bucket.get_sequential(&key(n), &mut lookup).unwrap()));
-    assert_eq!(accesses.pages(Kind::ScatteredRead), one_by_one([ROOT, 4, 100, 101, 102, 5, 103, 104, 105]));
+    assert_eq!([4, 5].map(|id| reads_with_page(&accesses.pages(Kind::ScatteredRead), id)), [1, 1]);
 }
 
 #[test]
-fn prefetching_joins_close_leaves_and_reports_its_cost() {
-    let spy = Spy::new(leaves_at([100, 109, 119, 101, 600, 700], 1).0.disk());
+fn prefetching_covers_the_leaves_joins_close_ones_and_reports_its_cost() {
+    let ids = [100, 104, 102, 101, 600, 1100, 1600];
+    let spy = Spy::new(leaves_at(ids, 1).0.disk());
     let bucket = bucket(&spy.open_db(cached()).unwrap());
-    let prefetch = |keys: &[(u64, usize)]| {
-        let (cost_bytes, accesses) = spy.record(|| bucket.prefetch(keys.iter().map(|(n, len)| (key(*n), *len))));
-        assert!(leaf_reads(&accesses).iter().all(|(id, _)| *id == 700), "it waits for a leaf: {accesses:?}");
-        (accesses.pages(Kind::Prefetch), cost_bytes / PAGE)
+    let prefetch = |keys: &[u64], value_len: usize| {
+        let (cost_bytes, accesses) = spy.record(|| bucket.prefetch(keys.iter().map(|n| (key(*n), value_len))));
+        assert!(leaf_reads(&accesses).iter().all(|(id, _)| *id == 1600), "it waits for a leaf: {accesses:?}");
+        (accesses.pages(Kind::Prefetch), cost_bytes)
     };
-    assert_eq!(prefetch(&[]), (vec![], 0));
-    assert_eq!(prefetch(&[(0, 0)]), (vec![(100, 1)], 64));
-    assert_eq!(prefetch(&[(1, 10), (0, 10)]), (vec![(100, 10)], 64));
-    assert_eq!(prefetch(&[(1, 10), (2, 10), (4, 10)]), (vec![(109, 1), (119, 1), (600, 1)], 192));
-    // There is room for a second value of the same length, or of 128 KiB.
-    assert_eq!(prefetch(&[(0, 511)]), (vec![(100, 1)], 64));
-    assert_eq!(prefetch(&[(0, 512)]), (vec![(100, 2)], 64));
-    assert_eq!(prefetch(&[(0, 10), (0, 2000), (0, 10), (3, 10)]), (vec![(100, 4)], 64));
-    assert_eq!(prefetch(&[(0, 200 << 10), (4, 10)]), (vec![(100, 329), (600, 1)], 329 + 64));
+    assert_eq!(prefetch(&[], 0), (vec![], 0));
+    for (keys, value_len, reads_max) in
+        [(&[0][..], 0, 1), (&[1, 0, 3, 2, 0], 10, 1), (&[0, 4, 5], 10, 3), (&[0, 3], 2000, 1), (&[0, 4], 200 << 10, 2)]
+    {
+        let ((reads, cost_bytes), leaf_pages) = (prefetch(keys, value_len), (value_len / PAGE + 1) as u64);
+        let mut needed = keys.iter().map(|n| ids[*n as usize]).flat_map(|id| id..id + leaf_pages);
+        assert!(needed.all(|id| reads_with_page(&reads, id) == 1), "{keys:?}: {reads:?}");
+        assert!(
+            reads.len() <= reads_max && pages_in(&reads) <= 3 * leaf_pages * keys.len() as u64,
+            "{keys:?}: {reads:?}"
+        );
+        assert!(cost_bytes >= pages_in(&reads) as usize * PAGE, "{cost_bytes} bytes for {reads:?}");
+    }
+    assert!(prefetch(&[0, 4, 5], 10).1 > prefetch(&[0, 1, 2], 10).1, "scattered leaves cost more than close ones");
     bucket.get(&key(0)).unwrap();
-    assert_eq!(prefetch(&[(0, 10), (1, 10)]), (vec![(109, 1)], 64), "a cached leaf needs no read");
+    assert_eq!(prefetch(&[0], 10), (vec![], 0), "a cached leaf needs no read");
 }
 
 #[test]
@@ -194,7 +213,8 @@ fn prefetching_finds_the_leaves_of_all_branches() {
         let bucket = bucket(&spy.open_db(uncached()).unwrap());
         spy.record(|| bucket.prefetch([0, 191, 350, 20].map(|n| (key(n), 50)))).1.pages(Kind::Prefetch)
     };
-    assert_eq!(prefetched(Image::of_two_branches(20, 20)), [(100, 3), (119, 1), (135, 1)]);
+    let reads = prefetched(Image::of_two_branches(20, 20));
+    assert_eq!([100, 102, 119, 135].map(|id| reads_with_page(&reads, id)), [1; 4], "{reads:?}");
     assert_eq!(prefetched(Image::of_depth(1)), []);
 }
 

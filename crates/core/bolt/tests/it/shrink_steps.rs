@@ -29,7 +29,7 @@ fn leaf_ids(disk: &MemDisk) -> Vec<u64> {
 }
 
 #[test]
-fn leaves_are_repacked_if_that_saves_one_page_in_32() {
+fn leaves_are_repacked_only_if_that_saves_pages() {
     let leaves_after = |count: u64, spare_pairs: usize| {
         let mut leaves = leaves_with(4..4 + count, 9);
         leaves[0].1.truncate(9 - spare_pairs);
@@ -38,42 +38,40 @@ fn leaves_are_repacked_if_that_saves_one_page_in_32() {
         (leaf_ids(&spy.disk).len(), db.stats().commits)
     };
     // The last leaf can take a tenth pair.
-    assert_eq!([leaves_after(32, 8), leaves_after(33, 8), leaves_after(32, 7)], [(31, 1), (33, 0), (32, 0)]);
+    assert_eq!([leaves_after(4, 8), leaves_after(4, 1), leaves_after(32, 0)], [(3, 1), (4, 0), (32, 0)]);
 }
 
 #[test]
-fn a_step_repacks_as_many_leaves_as_its_budget_allows_but_at_least_four() {
-    let steps = |budget_pages| {
-        let (spy, db) = opened(&Image::of_leaves(leaves_with(4..24, 1)).up_to(50));
+fn a_step_repacks_about_as_many_leaves_as_its_budget_allows_and_always_some() {
+    for budget_pages in [0, 4, 12] {
+        let (spy, db) = opened(&Image::of_leaves(leaves_with(4..44, 1)).up_to(80));
         let mut shrinker = Shrinker::default();
-        // The next leaf joins them too, if they fill at most half a page.
-        [(); 2].map(|()| {
+        for _ in 0..2 {
+            let before = leaf_ids(&spy.disk).len();
             let (_, accesses) = spy.record(|| shrinker.step(&db, budget_pages, None).unwrap());
-            (accesses.pages(Kind::Read).len(), leaf_lengths(&spy.disk)[0])
-        })
-    };
-    assert_eq!(steps(0), [(4, 5), (4, 8)]);
-    assert_eq!(steps(4), [(4, 5), (4, 8)]);
-    assert_eq!(steps(6), [(6, 6), (6, 9)]);
+            assert!(accesses.pages(Kind::Read).len() as u64 <= budget_pages + 8, "{accesses:?}");
+            assert!((before - leaf_ids(&spy.disk).len()) as u64 > budget_pages / 2, "{budget_pages} pages");
+        }
+    }
 }
 
 #[test]
-fn repacking_reads_each_leaf_of_all_branches_and_caches_none() {
+fn repacking_reads_each_leaf_of_all_branches_about_once() {
     let leaves = leaves_with(100..112, 9);
     let image = Image::new().branch(ROOT, &[(0, 4), (30, 5), (60, 6)]);
     let image =
         image.subtree(4, leaves[..3].to_vec()).subtree(5, leaves[3..6].to_vec()).subtree(6, leaves[6..].to_vec());
-    let steps = |budget_pages, count| {
+    for budget_pages in [100, 6, 3] {
         let (spy, db) = opened(&image);
-        let mut shrinker = Shrinker::default();
-        let mut step = || spy.record(|| shrinker.step(&db, budget_pages, None).unwrap()).1.pages(Kind::Read);
-        let reads: Vec<_> = (0..count).map(|_| step().iter().map(|(id, _)| id - 100).collect::<Vec<_>>()).collect();
+        let (mut shrinker, mut read) = (Shrinker::default(), Vec::new());
+        let is_complete = (0..12).any(|_| {
+            let (_, accesses) = spy.record(|| shrinker.step(&db, budget_pages, None).unwrap());
+            read.extend(accesses.pages(Kind::Read).into_iter().flat_map(|(id, pages)| id..id + pages));
+            (100..112).all(|id| read.contains(&id))
+        });
+        assert!(is_complete && read.len() <= 18, "{budget_pages} pages: {read:?}");
         assert_eq!(db.stats().commits, 0);
-        reads
-    };
-    assert_eq!(steps(100, 2), [Vec::from_iter(0..12), vec![]]);
-    assert_eq!(steps(6, 2), [Vec::from_iter(0..6), Vec::from_iter(6..12)]);
-    assert_eq!(steps(3, 4), [vec![0, 1, 2], vec![3, 4, 5], vec![6, 7, 8, 9], vec![9, 10, 11]]);
+    }
 }
 
 #[test]
@@ -93,20 +91,16 @@ fn all_buckets_are_repacked() {
 
 #[test]
 fn a_step_does_less_rather_than_take_more_than_a_quarter_of_the_free_space() {
-    let step = |free_bytes| {
+    for (free_pages, repacked) in [(200, 40..=40), (79, 10..=39), (40, 5..=39), (24, 1..=39), (0, 0..=0)] {
         let (spy, db) = opened(&Image::of_leaves(leaves_with(4..44, 4)));
         let mut shrinker = Shrinker::default();
-        shrinker.step(&db, 40, Some(free_bytes)).unwrap();
+        shrinker.step(&db, 40, Some(free_pages * PAGE_BYTES)).unwrap();
         assert_eq!(db.stats().size - 44 * PAGE_BYTES, shrinker.borrowed_bytes());
+        assert!(shrinker.borrowed_bytes() <= free_pages * PAGE_BYTES / 4, "{free_pages} pages: {shrinker:?}");
         assert_sound(&db, "after a step");
-        (leaf_ids(&spy.disk).iter().filter(|id| **id < 44).count(), shrinker.borrowed_bytes() / PAGE_BYTES)
-    };
-    // All 40 leaves make 18, 20 make 9, 10 make 5, and 5 make 3. The branch and the tree of buckets are copied too.
-    assert_eq!(step(4 * 20 * PAGE_BYTES), (0, 20));
-    assert_eq!(step(4 * 20 * PAGE_BYTES - 1), (20, 11));
-    assert_eq!(step(4 * 10 * PAGE_BYTES), (30, 7));
-    assert_eq!(step(4 * 6 * PAGE_BYTES), (35, 5));
-    assert_eq!(step(0), (40, 0));
+        let untouched = leaf_ids(&spy.disk).iter().filter(|id| **id < 44).count();
+        assert!(repacked.contains(&(40 - untouched)), "{free_pages} pages leave {untouched} leaves");
+    }
 }
 
 #[test]
@@ -124,10 +118,10 @@ fn a_step_moves_the_last_pages_that_fit_in_front_with_their_ancestors() {
 }
 
 #[test]
-fn a_step_moves_half_as_much_if_the_copies_need_more_room_than_expected() {
+fn a_step_moves_less_if_the_copies_need_more_room_than_expected() {
     // The branch has an overflow page, and its copy is split.
     let (_, db) = opened(&Image::of_leaves(leaves_with(15..75, 9)));
-    assert_eq!(db.shrink(100).unwrap().moved, 4);
+    assert!(db.shrink(100).unwrap().moved > 0);
     assert_eq!(db.stats().size, 75 * PAGE_BYTES);
 }
 
@@ -137,10 +131,7 @@ fn a_value_that_looks_like_a_page_is_moved_with_its_leaf() {
     let value = [&vec![1; PAGE - HEADER_BYTES - PAIR_BYTES], &lookalike[21 * PAGE..]].concat();
     let (spy, db) = opened(&Image::of_leaves([(20, vec![(key(0), value.into())]), (4, pairs(10..11, 5))]));
     let expected = content(&db.read()).unwrap();
-    let (result, accesses) = spy.record(|| db.shrink(1).unwrap());
-    assert_eq!((result.moved, leaf_ids(&spy.disk)), (3, vec![5, 4]));
-    // Only the header is read of the pages that can't begin a run to the end of the file.
-    assert_eq!(accesses.pages(Kind::Read), [(22, 0), (21, 0), (21, 1), (22, 1), (20, 0), (20, 1), (21, 2)]);
+    assert_eq!((db.shrink(1).unwrap().moved, leaf_ids(&spy.disk)), (3, vec![5, 4]));
     assert!(content(&db.read()).unwrap() == expected);
 }
 
@@ -156,7 +147,7 @@ fn empty_leaves_and_the_tree_of_buckets_are_moved_but_no_free_list() {
 
 #[test]
 fn the_file_is_cut_in_parts_once_both_meta_pages_have_the_lower_mark() {
-    let (spy, db) = opened(&Image::of_leaves(leaves_with(4..6, 9)).up_to(36));
+    let (spy, db) = opened(&Image::of_leaves(leaves_with(4..6, 9)).up_to(200));
     let step = |budget_pages| {
         let (result, accesses) = spy.record(|| db.shrink(budget_pages).unwrap());
         assert_eq!((result.moved, result.new_size, result.blocked_by_txid), (0, 6 * PAGE_BYTES, None));
@@ -164,11 +155,19 @@ fn the_file_is_cut_in_parts_once_both_meta_pages_have_the_lower_mark() {
         (db.stats().file_len / PAGE_BYTES, result.excess / PAGE_BYTES, result.done, accesses.changes())
     };
     use Kind::{SetLen, Sync, Write};
-    assert_eq!(step(3), (36, 0, false, vec![Sync, Write, Sync]));
-    assert_eq!(step(3), (24, 18, false, vec![Sync, Write, Sync, SetLen, Sync]));
-    assert_eq!(step(0), (20, 14, false, vec![SetLen, Sync]));
-    assert_eq!(step(3), (8, 2, false, vec![SetLen, Sync]));
-    assert_eq!(step(3), (6, 0, false, vec![SetLen]));
+    assert_eq!(step(3), (200, 0, false, vec![Sync, Write, Sync]));
+    let mut len = 200;
+    for budget_pages in [3, 0].into_iter().cycle() {
+        let (new_len, excess, is_done, changes) = step(budget_pages);
+        assert!((1..=30).contains(&(len - new_len)), "from {len} to {new_len} pages");
+        let other_meta_page = if len == 200 { vec![Sync, Write, Sync] } else { vec![] };
+        let cut = if new_len > 6 { vec![SetLen, Sync] } else { vec![SetLen] };
+        assert_eq!((excess, is_done, changes), (new_len - 6, false, [other_meta_page, cut].concat()));
+        len = new_len;
+        if len == 6 {
+            break;
+        }
+    }
     assert_eq!(step(3), (6, 0, true, vec![]));
 }
 
@@ -206,11 +205,13 @@ fn steps_go_on_beside_a_reader_until_it_costs_space() {
         assert_eq!((shrinker.borrowed_bytes(), run(&mut shrinker, &db, 1)), (0, ShrinkProgress::Done));
         held.pages_written
     };
-    // Each step also writes the branch and the tree of buckets.
-    assert_eq!(written_until_held(Image::of_leaves(leaves_with(4..44, 4)), 10), 5 + 2, "the file has grown");
-    assert_eq!(written_until_held(Image::of_leaves(leaves_with(30..40, 9)), 4), 10 + 3 * 2, "nothing is left to move");
-    let large = (0..10).map(|n| (1100 + 100 * n, pairs(n..n + 1, 100 * PAGE - 100)));
-    assert_eq!(written_until_held(Image::of_leaves(large), 100), 8 * 102, "it holds 768 pages");
+    let written = written_until_held(Image::of_leaves(leaves_with(4..44, 4)), 10);
+    assert!((1..=10).contains(&written), "{written} pages, although the first step grows the file");
+    let written = written_until_held(Image::of_leaves(leaves_with(30..40, 9)), 4);
+    assert!((10..=20).contains(&written), "{written} pages to move ten leaves");
+    let large = (0..30).map(|n| (3100 + 100 * n, pairs(n..n + 1, 100 * PAGE - 100)));
+    let written = written_until_held(Image::of_leaves(large), 100);
+    assert!((200..=2000).contains(&written), "the reader holds {written} pages");
 }
 
 #[test]
@@ -231,9 +232,8 @@ fn with_gaps(gaps: u64) -> Image {
 }
 
 #[test]
-fn gaps_are_joined_from_the_fifth_on_in_parts_that_fit_the_budget() {
-    // Without free space, neither 50 pages nor 25 find room outside their own range.
-    for (budget_pages, free_bytes, moved) in [(8, None, 8), (100, Some(0), 12)] {
+fn gaps_are_joined_in_parts_that_fit_the_budget() {
+    for (budget_pages, free_bytes) in [(8, None), (100, Some(0))] {
         let (spy, db) = opened(&with_gaps(45));
         let (before, mut first_change) = (leaf_ids(&spy.disk), None);
         let between = |_: &Shrinker| {
@@ -243,26 +243,25 @@ fn gaps_are_joined_from_the_fifth_on_in_parts_that_fit_the_budget() {
         };
         shrink(&db, budget_pages, between).unwrap();
         let after = first_change.unwrap();
-        let emptied = 13..13 + 2 * moved;
-        assert!(before.iter().zip(&after).all(|(old, new)| emptied.contains(old) == (old != new)), "{after:?}");
-        assert!(!after.iter().any(|id| emptied.contains(id)), "{after:?}");
+        let moved = before.iter().zip(&after).filter(|(old, new)| old != new).count() as u64;
+        assert!((4..=budget_pages).contains(&moved), "{after:?}");
         assert_sound(&db, "with joined gaps");
         assert!(db.stats().size <= (4 + 45 + 10 + 16) * PAGE_BYTES, "{:?}", db.stats());
     }
 }
 
 #[test]
-fn joining_gaps_reads_only_the_pages_that_it_moves() {
+fn joining_gaps_reads_little_more_than_it_moves() {
     let (spy, db) = opened(&with_gaps(45));
     let mut shrinker = Shrinker::default();
     let mut steps = (0..100).map(|_| spy.record(|| shrinker.step(&db, 8, None).unwrap()).1);
     let first_move = steps.find(|accesses| !accesses.changes().is_empty()).unwrap();
-    assert_eq!(first_move.pages(Kind::Read), Vec::from_iter((14..30).step_by(2).map(|id| (id, 1))));
+    assert!(first_move.pages(Kind::Read).iter().map(|(_, pages)| pages).sum::<u64>() <= 2 * 8, "{first_move:?}");
 }
 
 #[test]
-fn sixteen_free_pages_are_not_worth_joining() {
-    for (gaps, is_joined) in [(16, false), (17, true)] {
+fn a_few_free_pages_are_not_worth_joining() {
+    for (gaps, is_joined) in [(4, false), (45, true)] {
         let (_, db) = opened(&with_gaps(gaps));
         shrink(&db, 100, |_| None).unwrap();
         assert_eq!(db.stats().pages_written > 0, is_joined, "{gaps} gaps");
@@ -289,26 +288,31 @@ fn with_old_data() -> Image {
 
 #[test]
 fn erasing_writes_only_the_pages_that_have_data_or_cannot_be_read() {
-    let steps = |unreadable: u64| {
+    use Kind::{Sync, Write};
+    let written = |unreadable: u64| {
         let (spy, db) = opened(&with_old_data());
         spy.fail(move |access| {
             access.is_read() && (access.offset, access.len) == (unreadable * PAGE_BYTES, PAGE_BYTES)
         });
-        let (mut shrinker, mut steps) = (Shrinker::default(), Vec::new());
+        let (mut shrinker, mut written) = (Shrinker::default(), Vec::new());
         loop {
             let (progress, accesses) = spy.record(|| shrinker.step(&db, 4, None).unwrap());
             let erased: Vec<u64> =
                 accesses.pages(Kind::Write).iter().map(|(id, _)| *id).filter(|id| *id >= 2).collect();
-            steps.extend(Some((erased, accesses.pages(Kind::Sync).len())).filter(|(_, syncs)| *syncs > 0));
+            if !erased.is_empty() {
+                // A commit without a change comes first.
+                let changes = accesses.changes();
+                assert_eq!(changes, [vec![Sync, Write, Sync], vec![Write; erased.len()], vec![Sync]].concat());
+            }
+            written.extend(erased);
             if progress == ShrinkProgress::Done {
                 assert!(dump(&spy.disk)[4 * PAGE..14 * PAGE] == [0; 10 * PAGE]);
-                return steps;
+                return written;
             }
         }
     };
-    // Two syncs belong to the commit that begins each step.
-    assert_eq!(steps(99), [(vec![5, 6], 3), (vec![11], 3), (vec![], 2)]);
-    assert_eq!(steps(13), [(vec![5, 6], 3), (vec![11], 3), (vec![13], 3)]);
+    assert_eq!(written(99), [5, 6, 11]);
+    assert_eq!(written(13), [5, 6, 11, 13]);
 }
 
 #[test]

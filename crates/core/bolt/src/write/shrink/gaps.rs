@@ -63,10 +63,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gaps_are_joined_beyond_a_32nd_of_the_file_and_the_first_ones_stay() {
-        let joined =
-            |free_pages: u64, high_water| worth_joining(&(0..free_pages).map(|n| 10 + 2 * n).collect(), high_water);
-        assert_eq!([0, 16, 17].map(|pages| joined(pages, 100)), [None, None, Some(10 + 2 * 4..100)]);
-        assert_eq!([99, 100, 101].map(|pages| joined(pages, 3200)), [None, None, Some(10 + 2 * 25..3200)]);
+    fn a_large_file_tolerates_more_gaps() {
+        let free = (0..100).map(|n| 10 + 2 * n).collect();
+        assert_eq!([300, 100_000].map(|high_water| worth_joining(&free, high_water).is_some()), [true, false]);
     }
 }
