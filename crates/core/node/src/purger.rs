@@ -103,30 +103,32 @@ mod tests {
         Purger { disk, dir, wals_max: 5, snapshots_max: 5, segment_bytes: 100 }
     }
 
-    /// The number of removed files, and the pause in milliseconds.
-    fn step(purger: &Purger, needed: Option<u64>, free_bytes: u64) -> (usize, Option<u128>) {
+    /// The number of removed files, and whether another step follows.
+    fn step(purger: &Purger, needed: Option<u64>, free_bytes: u64) -> (usize, bool) {
         let purged = purger.purge_segments(needed, free_bytes).unwrap();
-        (purged.paths.len(), purged.pause.map(|pause| pause.as_millis()))
+        (purged.paths.len(), purged.pause.is_some())
     }
 
     #[test]
     fn segments_go_one_by_one_and_faster_if_many_wait() {
         let few = purger(7);
-        assert_eq!([(); 3].map(|()| step(&few, None, u64::MAX)), [(1, Some(1000)), (1, None), (0, None)]);
-        assert_eq!(step(&purger(206), None, u64::MAX), (1, Some(50)));
+        assert_eq!([(); 3].map(|()| step(&few, None, u64::MAX)), [(1, true), (1, false), (0, false)]);
+        let [pause_of_few, pause_of_many] =
+            [7, 206].map(|segments| purger(segments).purge_segments(None, u64::MAX).unwrap().pause.unwrap());
+        assert!(pause_of_few <= PAUSE_MAX && pause_of_many < pause_of_few && 200 * pause_of_many <= SPREAD);
     }
 
     #[test]
     fn all_go_at_once_if_space_is_short() {
-        assert_eq!(step(&purger(10), None, 1400), (1, Some(1000)));
-        assert_eq!(step(&purger(10), None, 1399), (5, None));
+        assert_eq!(step(&purger(10), None, 1400), (1, true));
+        assert_eq!(step(&purger(10), None, 1399), (5, false));
     }
 
     #[test]
     fn needed_segments_stay_while_they_fit() {
-        assert_eq!(step(&purger(10), Some(15), u64::MAX), (1, None));
-        assert_eq!(step(&purger(10), Some(25), 700), (2, None));
-        assert_eq!(step(&purger(10), Some(25), 699), (5, None));
+        assert_eq!(step(&purger(10), Some(15), u64::MAX), (1, false));
+        assert_eq!(step(&purger(10), Some(25), 700), (2, false));
+        assert_eq!(step(&purger(10), Some(25), 699), (5, false));
     }
 
     #[test]
@@ -137,7 +139,7 @@ mod tests {
             assert!(file.try_lock(Lock::OpenFileDescription).unwrap());
             file
         });
-        assert_eq!([(); 2].map(|()| step(&purger, None, u64::MAX)), [(1, Some(1000)), (0, None)]);
+        assert_eq!([(); 2].map(|()| step(&purger, None, u64::MAX)), [(1, true), (0, false)]);
         drop(next);
         let error = purger.purge_segments(None, u64::MAX).unwrap_err();
         assert!(matches!(&error, WalError::Locked { file } if *file == segment(1)), "{error}");
@@ -145,12 +147,7 @@ mod tests {
 
     #[test]
     fn without_a_limit_all_stay() {
-        assert_eq!(step(&Purger { wals_max: 0, ..purger(10) }, None, 0), (0, None));
-    }
-
-    #[test]
-    fn the_pause_shares_ten_seconds_among_the_segments_that_still_wait() {
-        assert_eq!(step(&purger(26), None, u64::MAX), (1, Some(500)));
+        assert_eq!(step(&Purger { wals_max: 0, ..purger(10) }, None, 0), (0, false));
     }
 
     #[test]

@@ -126,10 +126,10 @@ fn the_mark_follows_after_each_sector_of_the_log_on_request_and_at_the_end() {
 }
 
 #[test]
-fn the_next_segment_is_allocated_in_an_idle_turn_after_half_of_the_current_one() {
+fn the_next_segment_is_allocated_in_an_idle_turn_before_the_current_one_is_full() {
     let mut log = Log::start(false);
     let used = log.disk.used();
-    for (bytes, is_due) in [(31 << 10, false), (1 << 10, true), (1, true)] {
+    for (bytes, is_due) in [(4 << 10, false), (52 << 10, true), (1, true)] {
         log.append_entry(bytes);
         log.end_turn();
         assert_eq!(log.has_idle_work(), is_due);

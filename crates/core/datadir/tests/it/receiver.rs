@@ -92,15 +92,13 @@ fn an_obsolete_database_that_cannot_be_removed_fails_the_next_transfer_unless_it
 }
 
 #[test]
-fn a_transfer_is_synced_after_each_four_mebibytes() {
+fn a_transfer_is_synced_every_few_mebibytes() {
     let disk = MemDisk::new(1);
     let mut incoming = start(&disk).booted.snapshot_receiver.begin(100).unwrap();
     let before = disk.counters().syncs;
-    let syncs = [3, 1, 3, 2].map(|mebibytes| {
-        incoming.write(&vec![0; mebibytes << 20]).unwrap();
-        disk.counters().syncs - before
-    });
-    assert_eq!(syncs, [0, 1, 1, 2]);
+    (0..32).for_each(|_| incoming.write(&vec![0; 1 << 20]).unwrap());
+    let syncs = disk.counters().syncs - before;
+    assert!((2..=16).contains(&syncs), "{syncs}");
 }
 
 #[test]

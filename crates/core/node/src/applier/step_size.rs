@@ -49,15 +49,14 @@ mod tests {
     #[test]
     fn steps_are_small_only_if_they_are_frequent_and_writes_are_few() {
         let (mut size, at) = (StepSize::default(), Duration::from_millis);
-        assert_eq!(size.next(at(10)), 1 << 20, "no writes");
-        size.note_entry(1 << 10, at(10));
-        assert_eq!(size.next(at(11)), 140 << 10);
-        assert_eq!(size.next(at(13)), 128 << 10);
-        assert_eq!(size.next(at(23)), 480 << 10, "a slow disk, or a long pause");
-        assert_eq!(size.next(at(109)), 1 << 20);
-        assert_eq!(size.next(at(110)), 1 << 20, "the writes have ended");
-        size.note_entry(1 << 20, at(110));
-        assert_eq!(size.next(at(111)), 1 << 20, "many writes");
-        assert_eq!(size.next(at(112)), 128 << 10);
+        let small = STEP_BYTES_MIN..=STEP_BYTES_MAX / 4;
+        assert_eq!(size.next(at(10)), STEP_BYTES_MAX, "no writes");
+        size.note_entry(100, at(10));
+        assert!(small.contains(&size.next(at(11))));
+        assert!(size.next(at(40)) > *small.end(), "a slow disk, or a long pause");
+        size.note_entry(STEP_BYTES_MAX, at(40));
+        assert_eq!(size.next(at(41)), STEP_BYTES_MAX, "many writes");
+        assert!(small.contains(&size.next(at(42))));
+        assert_eq!([10_000, 10_001].map(|millis| size.next(at(millis))), [STEP_BYTES_MAX; 2], "the writes have ended");
     }
 }

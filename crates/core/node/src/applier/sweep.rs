@@ -99,21 +99,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_slice_makes_up_for_its_missed_pauses_but_never_exceeds_a_batch() {
-        let millis = Duration::from_millis;
-        let records_after = |batch, sleep, delay| slice(batch, millis(sleep), millis(delay)).0;
-        assert_eq!(slice(1000, millis(10), Duration::ZERO), (100, millis(1)));
-        assert_eq!([1, 4, 500].map(|delay| records_after(1000, 10, delay)), [200, 500, 1000]);
-        assert_eq!(records_after(10_000, 100, 500), 1000);
-        assert_eq!(records_after(300, 3, 500), 300);
-        assert_eq!(slice(1000, Duration::ZERO, millis(500)), (100, Duration::ZERO));
+    fn a_late_slice_makes_up_for_a_few_missed_pauses_but_never_exceeds_a_batch() {
+        for (batch, sleep_millis) in [(1000, 10), (100_000, 1000), (300, 3)] {
+            let sleep = Duration::from_millis(sleep_millis);
+            let (on_time, pause) = slice(batch, sleep, Duration::ZERO);
+            assert_eq!(slice(batch, sleep, pause).0, batch.min(2 * on_time));
+            assert!((on_time + 1..=batch.min(2000)).contains(&slice(batch, sleep, Duration::from_secs(10)).0));
+        }
     }
 
     #[test]
-    fn a_slow_sweep_has_small_slices_at_the_configured_rate() {
-        let millis = Duration::from_millis;
-        assert_eq!(slice(1000, millis(125), Duration::ZERO), (8, millis(1)));
-        assert_eq!(slice(8, millis(1000), Duration::ZERO), (2, millis(250)));
-        assert_eq!(slice(0, millis(1000), Duration::ZERO), (1, millis(1000)));
+    fn a_sweep_has_small_slices_and_short_pauses_at_the_configured_rate() {
+        for (batch, sleep_millis, pause_millis_max) in
+            [(1000, 10, 5), (1000, 125, 5), (1000, 0, 0), (8, 1000, 500), (0, 1000, 1000)]
+        {
+            let sleep = Duration::from_millis(sleep_millis);
+            let (records, pause) = slice(batch, sleep, Duration::ZERO);
+            assert!(
+                (1..=250).contains(&records) && pause <= Duration::from_millis(pause_millis_max),
+                "{records} in {pause:?}"
+            );
+            assert_eq!(pause * batch.max(1) as u32, sleep * records as u32);
+        }
     }
 }

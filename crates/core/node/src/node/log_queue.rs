@@ -11,11 +11,11 @@ use super::unapplied_entries::UnappliedEntries;
 use crate::action::{Action, LogBatch};
 
 /// The most entries that may wait for the disk or a leader, regardless of their size.
-const UNSYNCED_ENTRIES_MAX: usize = 1 << 16;
+pub(super) const UNSYNCED_ENTRIES_MAX: usize = 1 << 16;
 /// The most batches that may wait for the disk.
-const IN_FLIGHT_MAX: usize = 1 << 13;
+pub(super) const IN_FLIGHT_MAX: usize = 1 << 13;
 /// Entries that wait for the applier may take this many times the bytes of those that wait for the disk.
-const UNAPPLIED_FACTOR: usize = 4;
+pub(super) const UNAPPLIED_FACTOR: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct LogQueue {

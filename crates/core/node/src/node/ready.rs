@@ -13,7 +13,7 @@ use crate::event::{AppliedBatch, Persisted};
 /// The most surplus entries kept in memory before the log is compacted.
 const COMPACTION_SLACK_MAX: u64 = 100;
 /// Above this size, a leader keeps catch-up entries only for members that lack them. 5000 large entries take gigabytes.
-const REPLICATED_BYTES_MAX: usize = 16 << 20;
+pub(super) const REPLICATED_BYTES_MAX: usize = 16 << 20;
 
 impl Node {
     /// Processes raft's output until there is none left.

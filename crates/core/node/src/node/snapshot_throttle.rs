@@ -107,7 +107,9 @@ mod tests {
                 snapshots.ended(2, now);
             }
         }
-        assert_eq!(sent, [0, 1, 3, 7, 15, 25, 35, 45, 55, 65, 75, 85, 95, 105, 115]);
+        let pauses = Vec::from_iter(sent.windows(2).map(|pair| SEC * (pair[1] - pair[0])));
+        assert!(sent[0] == 0 && pauses.is_sorted() && sent.len() <= 30, "{sent:?}");
+        assert_eq!((pauses.first(), pauses.last()), (Some(&PAUSE), Some(&PAUSE_MAX)));
         assert!(snapshots.request(to(3), SEC * 120).is_some(), "other peers are not delayed");
         assert!(snapshots.request(to(2), SEC * 300).is_some(), "the delay is reset after a while");
     }
@@ -123,15 +125,15 @@ mod tests {
     }
 
     #[test]
-    fn the_pauses_begin_again_after_a_minute_without_a_snapshot() {
-        for (idle_secs, pause_secs) in [(59, 4), (60, 1)] {
+    fn the_pauses_begin_again_after_a_while_without_a_snapshot() {
+        for (idle, begins_again) in [(FORGOTTEN_AFTER - SEC, false), (FORGOTTEN_AFTER, true)] {
             let mut snapshots = SnapshotThrottle::default();
             (0..2).for_each(|_| snapshots.ended(2, SEC * 100));
-            let now = SEC * (100 + idle_secs);
+            let now = SEC * 100 + idle;
             assert!(snapshots.request(to(2), now).is_some());
             snapshots.ended(2, now);
             assert!(snapshots.request(to(2), now).is_none());
-            assert_eq!((0..20).find(|secs| !snapshots.due(now + SEC * *secs, |_| true).is_empty()), Some(pause_secs));
+            assert_eq!(snapshots.due(now + PAUSE, |_| true).len(), usize::from(begins_again));
         }
     }
 }

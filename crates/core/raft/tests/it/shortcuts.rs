@@ -83,8 +83,8 @@ fn only_an_accepted_append_with_nothing_but_a_new_commit_index_gets_no_response(
 }
 
 #[test]
-fn consecutive_appends_are_merged_up_to_64_kib() {
-    for (second_bytes, merged) in [(65_536 - 1000, vec![(6, 2, 6)]), (65_536 - 999, vec![(6, 1, 6), (7, 1, 6)])] {
+fn consecutive_appends_are_merged_unless_they_are_large() {
+    for (second_bytes, merged) in [(1000, vec![(6, 2, 6)]), (512 << 10, vec![(6, 1, 6), (7, 1, 6)])] {
         let mut node = Driven::leader(plain(), &[1, 2, 3]);
         node.set_shortcuts(2, true);
         [1000, second_bytes].into_iter().for_each(|bytes| node.propose(vec![0; bytes].into()).unwrap());

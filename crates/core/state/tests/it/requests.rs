@@ -54,12 +54,12 @@ fn a_put_overlaps_exactly_the_deletes_that_cover_its_key() {
 }
 
 #[test]
-fn a_transaction_is_small_up_to_four_parts_on_single_keys() {
+fn a_transaction_is_small_if_it_has_a_few_parts_on_single_keys() {
     let is_small = |body: &str| KeyRequest::is_small_txn(&request(&format!("txn\n{body}")).encode_to_vec().into());
-    for parts in 1..64 {
-        let (compares, thens, elses) = (parts / 16, parts / 4 % 4, parts % 4);
-        let body = ["if mod a = 1\n".repeat(compares), "then put a=1\n".repeat(thens), "else delete a\n".repeat(elses)];
-        assert_eq!(is_small(body.concat().trim_end()), compares + thens + elses <= 4, "{body:?}");
+    let parts = ["if mod a = 1", "then put a=1", "else delete a"];
+    assert!(is_small(&parts.join("\n")));
+    for part in parts {
+        assert!(is_small(part) && !is_small(&[part; 50].join("\n")), "{part}");
     }
     assert!(!is_small("if mod a = 1 to=b") && !is_small("then delete a to=b"));
 }

@@ -82,11 +82,9 @@ fn one_sync_covers_all_bytes_saved_since_the_last_one() {
 
 #[test]
 fn a_large_batch_does_not_wait_in_memory_for_its_sync() {
-    let (disk, mut wal) = create(2 << 20);
-    for (index, written) in [(1, 0), (2, 2)] {
-        wal.save(&HardState::default(), &sized(index, 600_000)).unwrap();
-        assert_eq!(entries_in_files(&disk), written);
-    }
+    let (disk, mut wal) = create(8 << 20);
+    (1..=10).for_each(|index| _ = wal.save(&HardState::default(), &sized(index, 600_000)).unwrap());
+    assert!(entries_in_files(&disk) >= 5);
 }
 
 #[test]

@@ -28,9 +28,9 @@ fn a_commit_waits_for_the_log_and_asks_it_once_for_each_answer() {
 fn only_small_changes_of_keys_and_leases_wait_for_a_steady_commit() {
     let grant = InternalRaftRequest { lease_grant: Some(LeaseGrantRequest { id: 7, ttl: 60 }), ..Default::default() };
     for (second, commit, records) in [
-        (put("b", 500 << 10), 5500, &[1100][..]),
+        (put("b", 10 << 10), 5500, &[1100][..]),
         (grant, 5500, &[1100]),
-        (put("b", 512 << 10), 1100, &[]),
+        (put("b", 2 << 20), 1100, &[]),
         (compaction(2, false), 1100, &[]),
     ] {
         let mut driven = Driven::start(|_| {});

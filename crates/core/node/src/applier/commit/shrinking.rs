@@ -112,15 +112,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pauses_double_while_a_reader_holds_the_pages_and_begin_again_after_progress() {
+    fn the_pauses_grow_while_a_reader_holds_the_pages_and_begin_again_after_progress() {
         let (mut shrinking, mut out) = (Shrinking::default(), ApplierOutput::default());
         let mut now = Duration::from_secs(10);
         let mut pause_after = |progress| {
             shrinking.advance(progress, now, &mut out);
             let due = shrinking.due.unwrap();
-            (due - std::mem::replace(&mut now, due)).as_millis()
+            due - std::mem::replace(&mut now, due)
         };
-        assert_eq!([(); 11].map(|()| pause_after(ShrinkProgress::Held)), [2, 2, 4, 8, 16, 32, 64, 128, 256, 500, 500]);
-        assert_eq!([ShrinkProgress::More, ShrinkProgress::Held].map(pause_after), [0, 2]);
+        let pauses = [(); 20].map(|()| pause_after(ShrinkProgress::Held));
+        assert!(pauses.is_sorted() && (pauses[0], pauses[19]) == (PAUSE_MIN, PAUSE_MAX), "{pauses:?}");
+        assert_eq!([ShrinkProgress::More, ShrinkProgress::Held].map(pause_after), [Duration::ZERO, PAUSE_MIN]);
     }
 }

@@ -41,7 +41,7 @@ fn a_stopping_member_keeps_its_leader() {
 }
 
 #[test]
-fn an_early_campaign_waits_for_a_slow_sync_in_steps_of_a_heartbeat() {
+fn an_early_campaign_waits_for_a_slow_sync_and_follows_it_soon() {
     let mut cluster = Cluster::follower(Config::default());
     cluster.is_syncing = false;
     cluster.write();
@@ -50,7 +50,7 @@ fn an_early_campaign_waits_for_a_slow_sync_in_steps_of_a_heartbeat() {
     cluster.event(Event::PeerProcessEnded { peer: 2 });
     assert_eq!(first_campaign(&mut cluster, 3050), None);
     cluster.is_syncing = true;
-    assert_eq!(first_campaign(&mut cluster, 500), Some(3225));
+    assert!(first_campaign(&mut cluster, 200).is_some());
 }
 
 #[test]

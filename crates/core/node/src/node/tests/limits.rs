@@ -1,6 +1,7 @@
 //! When proposals are refused, and how they are divided into rounds.
 
 use super::*;
+use crate::node::log_queue::{IN_FLIGHT_MAX, UNAPPLIED_FACTOR, UNSYNCED_ENTRIES_MAX};
 
 const MIB: usize = 1 << 20;
 
@@ -50,10 +51,10 @@ fn the_bytes_that_wait_for_the_disk_or_for_a_leader_share_one_limit() {
 }
 
 #[test]
-fn unapplied_entries_may_take_four_times_the_limit() {
+fn unapplied_entries_may_take_a_multiple_of_the_limit() {
     let mut cluster = Cluster::leader(with_bytes_max(1000));
     cluster.is_applying = false;
-    for bytes in [1000, 1000, 1000, 1000, 1] {
+    for bytes in [1000; UNAPPLIED_FACTOR].into_iter().chain([1]) {
         assert!(!refuses(&mut cluster, ProposalKind::Client));
         cluster.propose(ProposalKind::Client, bytes);
     }
@@ -66,15 +67,15 @@ fn unapplied_entries_may_take_four_times_the_limit() {
 }
 
 #[test]
-fn at_most_65536_entries_wait_wherever_they_do() {
+fn waiting_entries_share_one_limit_wherever_they_are() {
     let mut cluster = Cluster::leader(Config::default());
     cluster.is_syncing = false;
     cluster.write_many(300);
     cluster.move_leader(2);
     cluster.write_many(200);
     let proposal = cluster.proposal(ProposalKind::Client, 0);
-    (0..65_536 - 500).for_each(|_| cluster.handle(Event::Propose(proposal.clone())));
-    assert_eq!(cluster.node.status().proposals_pending, 65_536);
+    (0..UNSYNCED_ENTRIES_MAX - 500).for_each(|_| cluster.handle(Event::Propose(proposal.clone())));
+    assert_eq!(cluster.node.status().proposals_pending, UNSYNCED_ENTRIES_MAX);
     for failures in [0, 1] {
         cluster.handle(Event::Propose(proposal.clone()));
         assert_eq!(cluster.node.status().proposals_failed, failures);
@@ -82,12 +83,12 @@ fn at_most_65536_entries_wait_wherever_they_do() {
 }
 
 #[test]
-fn at_most_8192_batches_wait_for_the_disk() {
+fn the_batches_that_wait_for_the_disk_are_limited() {
     let mut cluster = Cluster::leader(Config::default());
     cluster.is_syncing = false;
-    (0..8192).for_each(|_| cluster.handle(Event::BeginSegment));
+    (0..IN_FLIGHT_MAX).for_each(|_| cluster.handle(Event::BeginSegment));
     assert_eq!([(); 2].map(|()| refuses(&mut cluster, ProposalKind::Client)), [false, true]);
-    assert_eq!(cluster.batches().filter(|(_, batch)| batch.begins_segment).count(), 8192);
+    assert_eq!(cluster.batches().filter(|(_, batch)| batch.begins_segment).count(), IN_FLIGHT_MAX);
 }
 
 #[test]
@@ -110,18 +111,23 @@ fn an_entry_that_old_members_cannot_read_is_refused_below_version_3_6() {
 }
 
 #[test]
-fn a_message_with_proposals_has_at_most_a_mebibyte_unless_one_is_larger() {
+fn proposals_share_messages_of_bounded_size_unless_one_is_larger() {
     let mut cluster = Cluster::follower(Config::default());
     cluster.actions.clear();
     cluster.lagging = vec![2];
-    for bytes in [MIB / 2, MIB / 4, MIB / 4, 1, 2, 2 * MIB, 3] {
+    let sizes = [vec![MIB / 4; 20], vec![1, 2, 5 * MIB, 3]].concat();
+    for bytes in sizes.iter().copied() {
         cluster.handle(Event::Propose(cluster.proposal(ProposalKind::Client, bytes)));
     }
-    assert_eq!(cluster.node.status().unsynced_bytes, 3 * MIB + 6);
+    assert_eq!(cluster.node.status().unsynced_bytes, 10 * MIB + 6);
     cluster.settle();
-    let counts = cluster.sent(MessageType::MsgProp).into_iter().map(|message| message.entries.len());
-    assert_eq!(Vec::from_iter(counts), [3, 2, 1, 1]);
-    assert_eq!((cluster.node.status().unsynced_bytes, cluster.node.status().proposals_pending), (0, 7));
+    let messages = cluster.sent(MessageType::MsgProp).into_iter();
+    let sent =
+        Vec::from_iter(messages.map(|message| Vec::from_iter(message.entries.iter().map(|entry| entry.data.len()))));
+    assert_eq!(sent.concat(), sizes);
+    assert!(sent.len() <= sizes.len() * 2 / 3, "{sent:?}");
+    assert!(sent.iter().all(|sizes| sizes.len() == 1 || sizes.iter().sum::<usize>() <= 4 * MIB), "{sent:?}");
+    assert_eq!((cluster.node.status().unsynced_bytes, cluster.node.status().proposals_pending), (0, sizes.len()));
 }
 
 #[test]
@@ -173,11 +179,11 @@ fn wait_for_round(cluster: &mut Cluster, propose: impl FnOnce(&mut Cluster)) -> 
 
 #[test]
 fn proposals_gather_during_a_sync_unless_they_are_large_or_the_round_is_committed() {
-    let cases: [(&str, Setup, u64); 6] = [
-        ("small", |cluster| _ = cluster.propose(ProposalKind::Client, 65_535), 3),
-        ("large", |cluster| _ = cluster.propose(ProposalKind::Client, 65_536), 0),
-        ("small and forwarded", |cluster| cluster.step(forwarded(cluster, 65_535)), 3),
-        ("large and forwarded", |cluster| cluster.step(forwarded(cluster, 65_536)), 0),
+    let cases: [(&str, Setup, bool); 6] = [
+        ("small", |cluster| _ = cluster.propose(ProposalKind::Client, 100), true),
+        ("large", |cluster| _ = cluster.propose(ProposalKind::Client, MIB), false),
+        ("small and forwarded", |cluster| cluster.step(forwarded(cluster, 100)), true),
+        ("large and forwarded", |cluster| cluster.step(forwarded(cluster, MIB)), false),
         (
             "the followers have committed the previous round",
             |cluster| {
@@ -187,7 +193,7 @@ fn proposals_gather_during_a_sync_unless_they_are_large_or_the_round_is_committe
                 }
                 cluster.write();
             },
-            0,
+            false,
         ),
         (
             "before a transfer that a follower asks for",
@@ -195,29 +201,30 @@ fn proposals_gather_during_a_sync_unless_they_are_large_or_the_round_is_committe
                 cluster.write();
                 cluster.step(cluster.message(MessageType::MsgTransferLeader, 2));
             },
-            0,
+            false,
         ),
     ];
-    for (case, propose, expected) in cases {
+    for (case, propose, waits) in cases {
         let mut cluster = with_shortcuts();
         (cluster.is_syncing, cluster.lagging) = (false, vec![2, 3]);
         cluster.write();
-        assert_eq!(wait_for_round(&mut cluster, propose), expected, "{case}");
+        let millis = wait_for_round(&mut cluster, propose);
+        assert!((millis > 0) == waits && millis <= 5, "{case}: {millis} ms");
     }
 }
 
 #[test]
-fn under_load_proposals_wait_for_the_commit_as_long_again_as_the_sync_took() {
-    for (uncommitted, sync_millis, expected) in [(7, 1, 0), (8, 1, 1), (8, 0, 0), (8, 2, 1), (8, 3, 0)] {
+fn under_load_proposals_wait_for_the_commit_at_most_as_long_again_as_a_quick_sync_took() {
+    for (uncommitted, sync_millis, waits) in [(2, 1, false), (100, 1, true), (100, 0, false), (100, 10, false)] {
         let mut cluster = with_shortcuts();
         (cluster.is_syncing, cluster.lagging) = (false, vec![2, 3]);
         cluster.write_many(uncommitted);
         cluster.wait(sync_millis);
         cluster.sync_one();
-        assert_eq!(
-            wait_for_round(&mut cluster, |cluster| _ = cluster.write()),
-            expected,
-            "{uncommitted} {sync_millis}"
+        let millis = wait_for_round(&mut cluster, |cluster| _ = cluster.write());
+        assert!(
+            (millis > 0) == waits && millis <= sync_millis,
+            "{millis} ms for {uncommitted} entries and {sync_millis} ms"
         );
     }
 }

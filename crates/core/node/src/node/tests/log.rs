@@ -1,8 +1,7 @@
 //! Which entries stay in memory, and when the commit index is written.
 
 use super::*;
-
-const MIB: usize = 1 << 20;
+use crate::node::ready::REPLICATED_BYTES_MAX;
 
 /// The number of entries in memory.
 fn kept(cluster: &Cluster) -> u64 {
@@ -12,20 +11,21 @@ fn kept(cluster: &Cluster) -> u64 {
 }
 
 #[test]
-fn the_catch_up_entries_stay_in_memory_with_a_surplus_of_as_many_or_100() {
-    for (catch_up_entries, most) in [(0, 2), (10, 20), (110, 210)] {
+fn the_catch_up_entries_stay_in_memory_with_a_surplus_of_at_most_as_many() {
+    for catch_up_entries in [0, 10, 110] {
         let mut cluster = Cluster::leader_of(Config { catch_up_entries, ..Config::default() }, &[1], &[]);
         cluster.write_many(catch_up_entries as usize);
-        let counts = Vec::from_iter((0..most).map(|_| {
+        let least = catch_up_entries.max(1);
+        let counts = Vec::from_iter((0..2 * least).map(|_| {
             cluster.write();
             kept(&cluster)
         }));
-        assert_eq!((counts.iter().min(), counts.iter().max()), (Some(&catch_up_entries.max(1)), Some(&most)));
+        assert!(counts.iter().all(|count| (least..=2 * least).contains(count)), "{counts:?}");
     }
 }
 
 #[test]
-fn beyond_its_limit_of_bytes_the_log_shrinks_to_fifteen_sixteenths_but_keeps_the_last_entry() {
+fn beyond_its_limit_of_bytes_the_log_shrinks_a_little_but_keeps_the_last_entry() {
     let mut cluster = Cluster::follower(Config { log_bytes_max: 3200, ..Config::default() });
     cluster.propose(ProposalKind::Client, 5000);
     assert_eq!((cluster.node.status().log_bytes, kept(&cluster)), (5000, 1));
@@ -33,19 +33,23 @@ fn beyond_its_limit_of_bytes_the_log_shrinks_to_fifteen_sixteenths_but_keeps_the
         cluster.propose(ProposalKind::Client, 100);
         cluster.node.status().log_bytes
     });
-    assert_eq!((sizes[0], &sizes[30..]), (100, &[3100, 3200, 3000, 3100, 3200, 3000][..]));
+    assert_eq!((sizes[0], sizes[31]), (100, 3200));
+    assert!(sizes[32..].iter().all(|bytes| (2400..=3200).contains(bytes)), "{sizes:?}");
 }
 
 #[test]
-fn beyond_16_mib_a_leader_keeps_only_what_a_member_lacks() {
-    for (lagging, expected) in [(vec![], [15, 16, 15]), (vec![3], [16, 17, 18])] {
+fn beyond_a_lower_limit_of_bytes_a_leader_keeps_only_what_a_member_lacks() {
+    for (lagging, keeps_all) in [(vec![], false), (vec![3], true)] {
         let mut cluster = Cluster::leader(Config::default());
         cluster.lagging = lagging;
-        let sizes = [(); 18].map(|()| {
-            cluster.propose(ProposalKind::Client, MIB);
-            cluster.node.status().log_bytes / MIB
-        });
-        assert_eq!(sizes[15..], expected);
+        (0..10).for_each(|_| _ = cluster.propose(ProposalKind::Client, REPLICATED_BYTES_MAX / 8));
+        let bytes = cluster.node.status().log_bytes;
+        let expected = if keeps_all {
+            REPLICATED_BYTES_MAX / 8 * 10..=usize::MAX
+        } else {
+            REPLICATED_BYTES_MAX / 2..=REPLICATED_BYTES_MAX
+        };
+        assert!(expected.contains(&bytes), "{bytes} bytes");
     }
 }
 

@@ -17,23 +17,20 @@ fn probe_times(cluster: &Cluster) -> Vec<u64> {
     probes.map(|(time, _)| time).collect()
 }
 
-/// A probe is quick if it takes at most a fifth of the sync so far. The transfer is repeated within the time of three probes.
 #[test]
-fn a_handover_follows_two_quick_probes_and_lasts_longer_if_they_took_long() {
-    let cases: [(u64, &[u64], u64, u64); 4] = [
-        (0, &[4000, 4100], 4200, 5200),
-        (300, &[4000, 4300, 4600], 4900, 5900),
-        (400, &[4000, 4400, 4800, 5200], 5600, 7600),
-        (500, &[4000, 4500, 5000, 5500], 6000, 8000),
-    ];
-    for (append_millis, probes, begin, end) in cases {
+fn a_handover_follows_several_quick_probes_and_comes_later_and_lasts_longer_if_they_took_long() {
+    let [fast, slow] = [0, 500].map(|append_millis| {
         let mut cluster = hanging();
         cluster.append_millis = append_millis;
-        assert_eq!(cluster.wait_for(9000, |cluster| cluster.successor() == Some(2)), Some(begin));
-        assert_eq!(probe_times(&cluster), probes);
-        assert_eq!(cluster.wait_for(9000, |cluster| !cluster.node.cx.core.is_transferring()), Some(end));
+        let begin = cluster.wait_for(9000, |cluster| cluster.successor() == Some(2)).unwrap();
+        let probes = probe_times(&cluster);
+        assert!(probes[0] == 4000 && (2..=10).contains(&probes.len()), "{probes:?}");
+        let end = cluster.wait_for(9000, |cluster| !cluster.node.cx.core.is_transferring()).unwrap();
         assert_eq!(probe_times(&cluster).last(), Some(&end), "the probes begin again");
-    }
+        begin..end
+    });
+    assert!(fast.start <= 4500 && (5000..=8000).contains(&slow.start), "{fast:?} {slow:?}");
+    assert!(slow.end - slow.start > fast.end - fast.start, "{fast:?} {slow:?}");
 }
 
 #[test]

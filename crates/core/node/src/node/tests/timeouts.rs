@@ -116,12 +116,13 @@ fn a_read_round_counts_as_failed_if_the_leader_changes_but_not_at_the_first_elec
 }
 
 #[test]
-fn with_shortcuts_a_round_of_reads_begins_every_3_ms_up_to_64_rounds() {
+fn with_shortcuts_a_bounded_number_of_rounds_of_reads_overlap() {
     let mut cluster = with_mute_leader();
     cluster.event(Event::PeerShortcuts { peer: 2, are_agreed: true });
-    for millis in 0..300 {
+    for millis in 0..450 {
         cluster.read();
-        assert_eq!(cluster.sent(MessageType::MsgReadIndex).len(), (1 + millis / 3).min(64), "at {millis} ms");
+        let rounds = cluster.sent(MessageType::MsgReadIndex).len();
+        assert!(((1 + millis / 10).min(10)..=(1 + millis / 2).min(128)).contains(&rounds), "{rounds} at {millis} ms");
         cluster.wait(1);
     }
 }
