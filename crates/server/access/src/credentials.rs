@@ -106,7 +106,7 @@ impl Credentials {
     /// The caller to which the call is attributed. This grants no permissions. A call with an invalid token is
     /// attributed to its address.
     pub fn caller_id(&self, handle: &MemberHandle, remote: Option<SocketAddr>) -> CallerId {
-        let guard = &handle.shared.auth.guard;
+        let guard = handle.guard();
         let named = match (self.token(), self.common_name.clone()) {
             (Some(token), _) if guard.is_enabled() => {
                 guard.user_of(token.strip_prefix(SCHEME).unwrap_or(token)).map(CallerId::User)
@@ -120,7 +120,7 @@ impl Credentials {
     /// The caller. It is empty if authentication is off, and has neither a name nor a revision if the call has no
     /// credentials.
     pub async fn caller(&self, handle: &MemberHandle) -> Result<Caller, ClientError> {
-        let guard = &handle.shared.auth.guard;
+        let guard = handle.guard();
         if !guard.is_enabled() || self.is_member {
             return Ok(Caller::default());
         }
@@ -137,8 +137,7 @@ impl Credentials {
             (Found::After(_), Ok(token)) => {
                 // The entry that issues the token may not be applied here yet. Waits no longer than for any other
                 // request.
-                let found =
-                    tokio::time::timeout(handle.shared.settings.limits.request_timeout, guard.find_in_time(token));
+                let found = tokio::time::timeout(handle.limits().request_timeout, guard.find_in_time(token));
                 Box::pin(found).await.unwrap_or(Found::Unknown)
             }
             (found, _) => found,
@@ -158,7 +157,7 @@ impl Credentials {
 
     /// The caller, if it has this privilege. Permissions on keys are checked by the functions in `key_rights`.
     pub async fn require(&self, handle: &MemberHandle, privilege: Privilege) -> Result<Caller, ClientError> {
-        if !handle.shared.auth.guard.is_enabled() {
+        if !handle.guard().is_enabled() {
             return Ok(Caller::default());
         }
         let caller = self.caller(handle).await?;
@@ -172,7 +171,7 @@ impl Credentials {
         privilege: Privilege,
         login: Login<'_>,
     ) -> Result<(), ClientError> {
-        let (user, passwords) = (handle.view().auth().user(login.name).cloned(), &handle.shared.auth.passwords);
+        let (user, passwords) = (handle.view().auth().user(login.name).cloned(), handle.passwords());
         let Some(user) = user else { return Err(passwords.refuse(login).await) };
         passwords.verify(login, &user).await?;
         let view = handle.view();
@@ -189,7 +188,7 @@ impl Credentials {
     pub async fn proposer(&self, handle: &MemberHandle) -> Result<Caller, ClientError> {
         let caller = self.caller(handle).await?;
         let is_anonymous = |caller: &Caller| caller.username.is_empty() && caller.auth_revision == 0;
-        if self.is_member || !is_anonymous(&caller) || !handle.shared.auth.guard.is_enabled() {
+        if self.is_member || !is_anonymous(&caller) || !handle.guard().is_enabled() {
             return Ok(caller);
         }
         Box::pin(handle.read_index()).await?;

@@ -64,7 +64,7 @@ impl Credentials {
         if !auth.is_enabled() {
             return Ok(Caller::default());
         }
-        let guard = &handle.shared.auth.guard;
+        let guard = handle.guard();
         if guard.revision() != auth.revision() || !guard.is_enabled() {
             // The effects of the newest entry on tokens may still be in progress.
             guard.settled(view.applied_entry().index).await;
@@ -161,7 +161,7 @@ impl Credentials {
     /// Permission for a transaction, checked before it is proposed while the cluster may have members of early patch
     /// releases of 3.4 to 3.6, which do not check all of it at apply (docs/compatibility/log-entries.md).
     pub async fn write_txn(&self, handle: &MemberHandle, txn: &TxnRequest) -> Check {
-        if !handle.shared.auth.guard.is_enabled() {
+        if !handle.guard().is_enabled() {
             return Ok(());
         }
         self.check_linearizable(handle, |view, auth, caller| {
@@ -172,7 +172,7 @@ impl Credentials {
 
     /// The check that a write must pass at apply, ahead of its proposal.
     pub async fn write(&self, handle: &MemberHandle, write: Write<'_>) -> Check {
-        if !handle.shared.auth.guard.is_enabled() {
+        if !handle.guard().is_enabled() {
             return Ok(());
         }
         self.check_linearizable(handle, |view, auth, caller| match write {
@@ -184,7 +184,7 @@ impl Credentials {
 
     /// Permission to wait in a queue of keys: the caller must be able to read the keys ahead of its own.
     pub async fn queue(&self, handle: &MemberHandle, keys: &RangeRequest) -> Check {
-        if !handle.shared.auth.guard.is_enabled() {
+        if !handle.guard().is_enabled() {
             return Ok(());
         }
         self.check_linearizable(handle, |_, auth, caller| {

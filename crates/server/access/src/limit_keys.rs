@@ -19,7 +19,7 @@ const SETTINGS_BYTES_MAX: u64 = 16 << 10;
 
 /// Whether the transaction comes from `etcdctl autopilot`. Even a full database accepts those.
 pub fn changes_only_settings(handle: &MemberHandle, txn: &TxnRequest) -> bool {
-    stored::is_rewrite(txn, handle.shared.identity.cluster_id) && state::quota::txn_cost(txn) <= SETTINGS_BYTES_MAX
+    stored::is_rewrite(txn, handle.cluster_id()) && state::quota::txn_cost(txn) <= SETTINGS_BYTES_MAX
 }
 
 /// Why a limit or a setting can't be put.
@@ -47,7 +47,7 @@ impl Credentials {
 
     /// Fails if a lease must not be revoked because a limit is attached to it.
     pub async fn revoke_limits(&self, handle: &MemberHandle, lease: i64) -> Result<(), Failure> {
-        if handle.shared.auth.guard.is_enabled() && handle.shared.sharing.rules.current().uses_lease(lease) {
+        if handle.guard().is_enabled() && handle.rules().current().uses_lease(lease) {
             Box::pin(self.manage_users(handle)).await?;
         }
         Ok(())

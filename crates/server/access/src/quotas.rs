@@ -32,7 +32,7 @@ impl ReservedSpace {
 impl Credentials {
     /// Reserves the space that a write needs, or refuses it.
     pub async fn reserve_space(&self, handle: &MemberHandle, write: Write<'_>) -> Result<ReservedSpace, Failure> {
-        if !handle.shared.sharing.rules.has_quotas() {
+        if !handle.rules().has_quotas() {
             return Ok(ReservedSpace(None));
         }
         Box::pin(self.reserve_within_quotas(handle, write)).await
@@ -46,7 +46,7 @@ impl Credentials {
         // A caller without permission must neither learn how full a prefix is, nor reserve its space.
         self.write(handle, write).await?;
         let reserve = |quotas| {
-            let reservations = &handle.shared.sharing.accounting.reservations;
+            let reservations = handle.reservations();
             let reservation = reservations.reserve(write, &quotas, || handle.view().kv().clone(), Instant::now());
             reservation.map(|reservation| ReservedSpace(Some(Box::new(reservation))))
         };
@@ -59,8 +59,8 @@ impl Credentials {
             Ok(reserved) => return Ok(reserved),
             Err(exceeded) => exceeded,
         };
-        handle.shared.metrics.prefix_quota_refusals.inc();
-        handle.shared.sharing.overload.shortages.note(Cause::Quota, exceeded.prefix());
+        handle.metrics().prefix_quota_refusals.inc();
+        handle.overload().shortages.note(Cause::Quota, exceeded.prefix());
         let (key, range_end) = mvcc::prefix::range(exceeded.prefix());
         let may_read = self.range(handle, &handle.view(), key, &range_end).await.is_ok();
         let text = if may_read { exceeded.to_string() } else { exceeded.without_figures() };
@@ -70,7 +70,7 @@ impl Credentials {
 
 /// The quotas on all prefixes of the keys that a write may put.
 fn quotas_of(handle: &MemberHandle, write: Write<'_>) -> BTreeMap<Bytes, PrefixQuota> {
-    let rules = handle.shared.sharing.rules.current();
+    let rules = handle.rules().current();
     let covering = write.puts().into_iter().flat_map(|(key, _)| rules.quotas.covering(key));
     covering.map(|(prefix, quota)| (prefix.clone(), *quota)).collect()
 }

@@ -25,10 +25,10 @@ pub async fn authentication_on(handle: &MemberHandle, remote: Option<SocketAddr>
     if !is_held(handle, remote) {
         return Ok(());
     }
-    if !handle.shared.auth.is_enabled_by_member {
+    if !handle.enables_auth() {
         return Err(ClientError::AuthAwaited);
     }
-    let guard = &handle.shared.auth.guard;
+    let guard = handle.guard();
     let mut changes = guard.epochs();
     while !guard.is_enabled() {
         tokio::select! {
@@ -41,8 +41,7 @@ pub async fn authentication_on(handle: &MemberHandle, remote: Option<SocketAddr>
 
 /// With a lone `ETCD_ENABLE_AUTH`, a script beside the member switches authentication on, so that script must get through.
 fn is_held(handle: &MemberHandle, remote: Option<SocketAddr>) -> bool {
-    let auth = &handle.shared.auth;
-    auth.is_awaited() && (auth.is_enabled_by_member || remote.is_some_and(is_other_machine))
+    handle.awaits_auth() && (handle.enables_auth() || remote.is_some_and(is_other_machine))
 }
 
 /// A script may call the member by its advertised address. Only the route to an address of this machine starts at that

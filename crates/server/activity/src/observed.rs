@@ -128,7 +128,7 @@ impl Observed {
 
     /// While authentication is off, a token means nothing, and must not hide the name in the certificate.
     fn user<'a>(&'a self, caller: &'a CallerId) -> Option<&'a str> {
-        let is_open = !self.recorder.handle.shared.auth.guard.is_enabled();
+        let is_open = !self.recorder.handle.guard().is_enabled();
         user_of(caller).or(self.origin.certificate.as_deref().filter(|_| is_open))
     }
 
@@ -192,7 +192,7 @@ impl Observed {
             bodies.into_iter().filter_map(|(name, body)| Some((name, body?.json(bytes_max)))).collect();
         let event = Event {
             time: super::unix_nanos(),
-            member: self.recorder.handle.shared.identity.member_id,
+            member: self.recorder.handle.member_id(),
             level,
             user,
             certificate: self.origin.certificate.as_deref(),

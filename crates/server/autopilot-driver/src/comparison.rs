@@ -18,7 +18,7 @@ const FIRST_TURNS: usize = 8;
 
 impl AutopilotDriver {
     pub(crate) async fn compare_forever(&self, handle: &MemberHandle) {
-        let own_id = self.member.identity.member_id;
+        let own_id = self.member.member_id();
         let mut comparison = Comparison::default();
         let mut own = OwnList::of(handle);
         let mut may_skip_turn = false;
@@ -51,7 +51,7 @@ impl AutopilotDriver {
     async fn ask_for_comparison(&self, other: &Member, own: &OwnList, handle: &MemberHandle) -> Option<Answer> {
         let (url, report) = self.report_of(other).await.ok()?;
         let is_caught_up = report.as_ref().is_some_and(|report| report.applied_index >= own.since_index.max(1));
-        let own_hash = roles_hash(self.member.identity.cluster_id, &own.roles);
+        let own_hash = roles_hash(self.member.cluster_id(), &own.roles);
         let compared = match &report {
             Some(report) if report.roles_hash == own_hash => Some(Compared::Equal),
             _ => self.compare(url?, is_caught_up, own, handle).await,
@@ -65,7 +65,7 @@ impl AutopilotDriver {
     /// this member had its list, and this member still has that list after a linearizable read. Then both lists belong
     /// to the same index, because no change is ever undone.
     async fn compare(&self, url: &str, is_caught_up: bool, own: &OwnList, handle: &MemberHandle) -> Option<Compared> {
-        let cluster_id = self.member.identity.cluster_id;
+        let cluster_id = self.member.cluster_id();
         let list = self.peers.members(url, self.timeout()).await.ok().filter(|list| list.cluster == cluster_id)?;
         if roles(&list.members) == own.roles {
             return Some(Compared::Equal);

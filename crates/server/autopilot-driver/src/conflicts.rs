@@ -47,7 +47,7 @@ impl AutopilotDriver {
             is_new = found.0 != conflicts.outnumbered || found.1 != conflicts.other_cluster;
             (conflicts.outnumbered, conflicts.other_cluster) = found.clone();
         });
-        self.member.gauges.set_outnumbered(found.0);
+        self.member.gauges().set_outnumbered(found.0);
         self.awaits_address_check.store(false, Relaxed);
         match found {
             _ if !is_new => {}
@@ -63,8 +63,8 @@ impl AutopilotDriver {
     }
 
     pub(crate) fn publish_strangers(&self) {
-        let own = self.member.identity;
-        let is_leader = self.member.published.status.get().leader == own.member_id;
+        let own = self.member.identity();
+        let is_leader = self.member.status().get().leader == own.member_id;
         let found =
             self.strangers.lock().describe(own.cluster_id, is_leader, self.started_at.elapsed()).unwrap_or_default();
         if self.conflicts.borrow().strangers == found {
@@ -79,7 +79,7 @@ impl AutopilotDriver {
     pub(crate) fn note_membership(&self, standing: Standing, difference: Option<String>) {
         let difference = difference.unwrap_or_default();
         let is_outvoted = standing == Standing::Outvoted;
-        self.member.gauges.set_membership_in_doubt(standing != Standing::Trusted);
+        self.member.gauges().set_membership_in_doubt(standing != Standing::Trusted);
         let mut is_new = false;
         self.conflicts.send_modify(|conflicts| {
             is_new = is_outvoted != conflicts.membership_outvoted || difference != conflicts.membership;

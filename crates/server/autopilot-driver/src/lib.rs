@@ -113,11 +113,11 @@ impl AutopilotDriver {
         conflicts: watch::Sender<ConflictFacts>,
         size: watch::Sender<Option<SizeFacts>>,
     ) -> Arc<AutopilotDriver> {
-        let settings = SettingsReader::from_file(member.identity.cluster_id, settings_file(&config.data_dir).content());
-        let is_voter = member.published.reader.view().members().voters().any(|it| it.id == member.identity.member_id);
+        let settings = SettingsReader::from_file(member.cluster_id(), settings_file(&config.data_dir).content());
+        let is_voter = member.view().members().voters().any(|it| it.id == member.member_id());
         Arc::new(AutopilotDriver {
             member: member.clone(),
-            peers: PeerClient::new(member.settings.dialing.clone()),
+            peers: PeerClient::new(member.dialing().clone()),
             options: config.automation.autopilot.clone(),
             leader_flags: config::member_options::leader_flags(config),
             settings: Mutex::new(settings),
@@ -194,20 +194,20 @@ impl AutopilotDriver {
         if let Some(links) = report.links.as_mut().filter(|_| request == ReportRequest::ProbedLinks) {
             links.connected = self.answering(&links.connected).await;
         }
-        let view = self.member.published.reader.view();
-        let syncs = &self.member.metrics.wal_fsync;
+        let view = self.member.view();
+        let syncs = &self.member.metrics().wal_fsync;
         report.syncs = syncs.counts().iter().sum();
         report.syncs_us = (syncs.sum() * 1e6) as u64;
         report.stopping |= self.is_stopping.load(Relaxed);
-        report.data_unfit = self.member.gauges.is_data_unfit();
-        report.writes_stall = self.member.gauges.are_writes_stalled();
-        report.roles_hash = roles_hash(self.member.identity.cluster_id, &roles(&view.members().to_proto()));
+        report.data_unfit = self.member.gauges().is_data_unfit();
+        report.writes_stall = self.member.gauges().are_writes_stalled();
+        report.roles_hash = roles_hash(self.member.cluster_id(), &roles(&view.members().to_proto()));
         report.applied_index = view.applied_entry().index;
         if let Some(archive) = &self.member.archive {
             member::archiver::cluster_watch::add_to_report(archive, &mut report);
         }
-        report.has_room = self.member.settings.fits_quota(view.kv(), view.kv().needed_size() / 4);
-        if self.member.published.status.get().leader == report.id {
+        report.has_room = self.member.fits_quota(view.kv(), view.kv().needed_size() / 4);
+        if self.member.status().get().leader == report.id {
             // An operator who has just changed a setting must see it, also before the next round.
             let Stored { size, is_paused, .. } = self.stored().unwrap_or_default();
             let first = self
@@ -232,16 +232,13 @@ impl AutopilotDriver {
     /// The settings in effect.
     pub fn stored(&self) -> Result<Stored, InvalidSettings> {
         let mut settings = self.settings();
-        settings
-            .read(self.member.published.reader.view().kv())
-            .map(|(_, resolved)| resolved.stored)
-            .map_err(InvalidSettings)
+        settings.read(self.member.view().kv()).map(|(_, resolved)| resolved.stored).map_err(InvalidSettings)
     }
 
     /// What this member must propose, if it leads, so that the keys show the settings in effect.
     pub fn settings_repair(&self) -> Option<TxnRequest> {
         let mut settings = self.settings();
-        let view = self.member.published.reader.view();
+        let view = self.member.view();
         // The autopilot's status names an invalid setting.
         let (keys, resolved) = settings.read(view.kv()).ok()?;
         // An alarm refuses the write.
@@ -266,7 +263,7 @@ impl AutopilotDriver {
             is_enabled: self.options.is_enabled,
             is_paused: stored.is_paused,
             size: stored.size.unwrap_or(0),
-            voters: self.member.published.reader.view().members().voters().count(),
+            voters: self.member.view().members().voters().count(),
             steps: report.steps,
             members: report.status.unwrap_or_default().members,
             conflicts: self.conflicts.borrow().clone(),
@@ -282,7 +279,7 @@ impl AutopilotDriver {
     }
 
     async fn ask_leader(&self) -> Result<AutopilotStatusResponse, StatusError> {
-        let id = self.member.published.status.get().leader;
+        let id = self.member.status().get().leader;
         let leader = self.members().into_iter().find(|member| member.id == id).ok_or(StatusError::NoLeader)?;
         let name = name_of(&leader);
         let (_, report) = self
@@ -297,17 +294,17 @@ impl AutopilotDriver {
         let members = self.members();
         let reports = join_all(members.iter().map(|member| self.report_of(member))).await;
         let reports = members.iter().zip(reports).filter_map(|(member, report)| Some((member.id, report.ok()?.1)));
-        let view = self.member.published.reader.view();
+        let view = self.member.view();
         let no_space = view.alarms().of_type(AlarmType::Nospace as i32).iter().map(|alarm| alarm.member_id).collect();
         Inputs { stored: self.stored().map_err(|error| error.to_string()), reports: reports.collect(), no_space }
     }
 
     fn members(&self) -> Vec<Member> {
-        self.member.published.reader.view().members().to_proto()
+        self.member.view().members().to_proto()
     }
 
     fn timeout(&self) -> Duration {
-        self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+        self.member.limits().election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
     }
 
     async fn report_of<'a>(&self, member: &'a Member) -> Result<Reported<'a>, Unanswered> {
@@ -321,7 +318,7 @@ impl AutopilotDriver {
         request: ReportRequest,
         timeout: Duration,
     ) -> Result<Reported<'a>, Unanswered> {
-        if member.id == self.member.identity.member_id {
+        if member.id == self.member.member_id() {
             return Ok((None, Some(self.own_report(request).await.ok_or(Unanswered::Stopped)?)));
         }
         let attempt = |url: &'a String| async move {

@@ -14,7 +14,7 @@ const REPORT_TIMEOUT: Duration = crate::readiness::PROBE_TIMEOUT.saturating_add(
 impl AutopilotDriver {
     /// Never ends.
     pub(crate) async fn check_links_on_request(&self) {
-        let mut checks = self.member.published.status.link_checks();
+        let mut checks = self.member.status().link_checks();
         while checks.changed().await.is_ok() {
             let Some(check) = checks.borrow_and_update().clone() else { continue };
             let may_move = || self.stored().is_ok_and(|stored| !stored.is_paused);

@@ -19,7 +19,7 @@ impl AutopilotDriver {
         if !self.is_newcomer.load(Relaxed) {
             return false;
         }
-        let (own_id, members) = (self.member.identity.member_id, self.members());
+        let (own_id, members) = (self.member.member_id(), self.members());
         let is_voter = members.iter().any(|member| member.id == own_id && !member.is_learner);
         let connected = self.last_report.borrow().links.clone().unwrap_or_default().connected;
         let row = |member: Member| {

@@ -33,7 +33,7 @@ pub struct Identity {
 
 impl Identity {
     pub fn new(handle: &MemberHandle, installation: String) -> Identity {
-        let ids = &handle.shared.identity;
+        let ids = handle.identity();
         Identity { cluster: ids.cluster_id.to_string(), member: ids.member_id.to_string(), installation }
     }
 

@@ -25,7 +25,7 @@ impl MemberRequest {
 
 pub async fn move_leader(console: &Console, caller: &Caller, request: MemberRequest) -> Result<Value, Status> {
     let request = MoveLeaderRequest { target_id: request.id()? };
-    let leader = console.handle.shared.published.status.get().leader;
+    let leader = console.handle.status().get().leader;
     if is_local(console, leader) {
         console.call::<MoveLeaderResponse>(caller, Method::MoveLeader, &request).await?;
     } else {
@@ -54,7 +54,7 @@ pub async fn defragment(console: &Console, caller: &Caller, request: MemberReque
 
 /// Whether the call goes to this member's services.
 fn is_local(console: &Console, id: u64) -> bool {
-    console.shared.write && id == console.handle.shared.identity.member_id
+    console.shared.write && id == console.handle.member_id()
 }
 
 /// Connects to a member if the caller may make the call. The ID 0 stands for a leader that is missing.
@@ -68,9 +68,5 @@ async fn other_member(console: &Console, caller: &Caller, method: Method, id: u6
     }
     caller.credentials().require(handle, method.privilege()).await.map_err(status)?;
     let member = handle.view().members().get(id).cloned().ok_or_else(|| status(ClientError::MemberNotFound))?;
-    console
-        .shared
-        .members
-        .reach(handle.shared.identity.cluster_id, &member, caller, handle.shared.settings.limits.request_timeout)
-        .await
+    console.shared.members.reach(handle.cluster_id(), &member, caller, handle.limits().request_timeout).await
 }

@@ -23,7 +23,7 @@ const READS: &[Op] = &[Op::Range, Op::ReadonlyTxn];
 const WRITES: &[Op] = &[Op::Put, Op::DeleteRange, Op::Txn];
 
 pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
-    let (handle, shared) = (&console.handle, &console.handle.shared);
+    let handle = &console.handle;
     caller.credentials().require(handle, Method::Status.privilege()).await.map_err(status)?;
     let members: Vec<Member> = handle.view().members().iter().cloned().collect();
     let statuses = join_all(members.iter().map(|member| status_of(console, caller, member)));
@@ -36,10 +36,10 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         let why = known.map_or("its peer URL does not answer", |known| &known.error).to_owned();
         diagnosis::facts::add(&mut facts, diagnosis::facts::of_status(status, &why));
     }
-    let (node, view, watching) = (shared.published.status.get(), handle.view(), shared.hubs.stats());
+    let (node, view, watching) = (handle.status().get(), handle.view(), handle.hubs().stats());
     // The statuses are of slightly different moments, so a busy cluster shows a small lag.
     let committed = statuses.iter().flatten().map(|status| status.raft_index).max().unwrap_or(0);
-    let cluster = Cluster { own_id: shared.identity.member_id, leader: node.leader, committed, facts: &facts };
+    let cluster = Cluster { own_id: handle.member_id(), leader: node.leader, committed, facts: &facts };
     let rows = members.iter().zip(&statuses).map(|(member, status)| member_row(member, status, &cluster));
     let certificate = |file: &CertificateFacts| json!({ "flag": file.flag, "path": file.path, "subject": file.subject, "not_after_ms": file.not_after_ms });
     let alarm =
@@ -47,8 +47,8 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     Ok(json!({
         "time_ms": runtime::clock::unix_millis(),
         "build": { "version": buildinfo::VERSION, "commit": buildinfo::commit() },
-        "member_id": shared.identity.member_id.to_string(),
-        "cluster_id": shared.identity.cluster_id.to_string(),
+        "member_id": handle.member_id().to_string(),
+        "cluster_id": handle.cluster_id().to_string(),
         "cluster_version": view.versions().cluster.map(|version| version.to_string()),
         "leader": (node.leader != 0).then(|| node.leader.to_string()),
         "term": node.term,
@@ -63,18 +63,17 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "alarms": view.alarms().all().iter().map(alarm).collect::<Value>(),
         "certificates": diagnosis_driver::certificates_of(&facts, cluster.own_id).iter().filter(|file| file.error.is_empty()).map(certificate).collect::<Value>(),
         "diagnosis": diagnosis::to_json(&diagnosis::diagnose(&facts)),
-        "counters": counters(&shared.metrics),
-        "histograms": histograms(&shared.metrics),
+        "counters": counters(handle.metrics()),
+        "histograms": histograms(handle.metrics()),
     }))
 }
 
 /// Fails with the reason why the member's client URLs don't answer.
 async fn status_of(console: &Console, caller: &Caller, member: &Member) -> Result<StatusResponse, Status> {
-    if member.id == console.handle.shared.identity.member_id {
+    if member.id == console.handle.member_id() {
         return Ok(grpc::maintenance::status_of(&console.handle));
     }
-    let reached =
-        console.shared.members.reach(console.handle.shared.identity.cluster_id, member, caller, STATUS_TIMEOUT).await;
+    let reached = console.shared.members.reach(console.handle.cluster_id(), member, caller, STATUS_TIMEOUT).await;
     reached.map(|reached| reached.status)
 }
 

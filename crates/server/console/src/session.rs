@@ -10,7 +10,7 @@ use tonic::Status;
 
 /// Without a valid token, the response says no more than the open pages of a client URL.
 pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
-    let shared = &console.handle.shared;
+    let handle = &console.handle;
     // An invalid token is no error here: the page asks in order to learn whether it must show the login.
     let known = caller.credentials().require(&console.handle, Method::MemberList.privilege()).await.ok();
     let view = console.handle.view();
@@ -18,20 +18,20 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     let name = known.as_ref().map(|caller| &caller.username).filter(|name| !name.is_empty());
     let roles = name.and_then(|name| auth.user(name)).map_or(&[][..], |user| &user.stored.roles);
     let permissions = roles.iter().filter_map(|role| auth.role(role)).flat_map(|role| &role.key_permission);
-    let member = known.as_ref().and_then(|_| view.members().get(shared.identity.member_id));
+    let member = known.as_ref().and_then(|_| view.members().get(handle.member_id()));
     Ok(json!({
         "write": console.shared.write,
         "auth_enabled": auth.is_enabled(),
-        "has_leader": shared.published.status.get().leader != 0,
+        "has_leader": handle.status().get().leader != 0,
         "user": name,
         "admin": known.as_ref().is_some_and(|caller| auth.check_admin(caller).is_ok()),
         "roles": roles,
         "permissions": permissions.map(permission).collect::<Value>(),
-        "member_id": shared.identity.member_id.to_string(),
+        "member_id": handle.member_id().to_string(),
         "member_name": member.map_or("", |member| &member.name),
-        "cluster_id": shared.identity.cluster_id.to_string(),
+        "cluster_id": handle.cluster_id().to_string(),
         "identity": console.identity.text(),
-        "version": shared.identity.version.to_string(),
+        "version": handle.version().to_string(),
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
         "max_txn_ops": known.as_ref().map(|_| console.shared.max_txn_ops),
         "max_request_bytes": known.as_ref().map(|_| console.shared.max_request_bytes),

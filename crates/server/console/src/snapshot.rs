@@ -69,8 +69,7 @@ pub async fn issue_ticket(console: &Console, caller: &Caller) -> Result<Value, S
     let mut secret = [0; 24];
     SystemRandom::new().fill(&mut secret).map_err(|_| Status::internal("the system gives no random numbers"))?;
     let query = format!("ticket={}", base64::engine::general_purpose::URL_SAFE.encode(secret));
-    let file_name =
-        format!("snapshot-{:x}-{}.db", console.handle.shared.identity.cluster_id, runtime::clock::unix_millis() / 1000);
+    let file_name = format!("snapshot-{:x}-{}.db", console.handle.cluster_id(), runtime::clock::unix_millis() / 1000);
     let response = json!({ "url": format!("api/snapshot?{query}"), "file_name": file_name });
     console.shared.tickets.add(Ticket { query, issued: Instant::now(), headers: caller.headers.clone(), file_name });
     Ok(response)

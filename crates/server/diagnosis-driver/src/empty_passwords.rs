@@ -28,7 +28,7 @@ pub struct EmptyPasswords {
 
 impl EmptyPasswords {
     pub async fn facts(&self, member: &MemberContext) -> PasswordFacts {
-        let users = || member.published.reader.view().auth().clone();
+        let users = || member.view().auth().clone();
         let (facts, unchecked) = tally(&users(), &mut self.verdicts.lock());
         let Some(turn) = self.turn.clone().try_lock_owned().ok().filter(|_| !unchecked.is_empty()) else {
             return facts;

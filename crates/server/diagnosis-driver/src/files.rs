@@ -86,7 +86,7 @@ impl Files {
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
         let listen_peer_urls = config.listen_peer_urls.clone();
-        let start = Start::new(config, member.published.reader.clone(), member.archive.clone());
+        let start = Start::new(config, member.reader().clone(), member.archive.clone());
         let inventory = Inventory { certificates, folders, start, integrity, listen_peer_urls };
         Files { inventory: Arc::new(inventory), found: Background::default(), reading: Arc::default() }
     }

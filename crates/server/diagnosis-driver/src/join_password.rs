@@ -30,7 +30,7 @@ impl JoinPassword {
     }
 
     pub async fn is_stale(&self, member: &MemberContext) -> bool {
-        let auth = member.published.reader.view().auth().clone();
+        let auth = member.view().auth().clone();
         let root = auth.user(ROOT).filter(|_| auth.is_enabled());
         let Some((file, root)) = self.file.clone().zip(root.cloned()) else { return false };
         let (hasher, last) = (self.hasher.clone(), self.verdict.last());

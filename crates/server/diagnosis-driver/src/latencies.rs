@@ -26,10 +26,10 @@ impl Latencies {
     /// A long heartbeat interval says that the network is slow by design, so it raises the limit.
     pub fn new(config: &Config, member: &MemberContext) -> Latencies {
         let limit_secs = config.heartbeat_interval.as_secs_f64().max(SLOW_SECS_MIN);
-        let bounds = &member.metrics.requests.histogram(Op::Put, true).buckets().bounds;
+        let bounds = &member.metrics().requests.histogram(Op::Put, true).buckets().bounds;
         let last_fast_bucket = bounds.iter().position(|bound| *bound >= limit_secs).unwrap_or(bounds.len() - 1);
         let limit_ms = (bounds[last_fast_bucket] * 1000.0).round() as i64;
-        Latencies { metrics: member.metrics.clone(), last_fast_bucket, limit_ms, history: Mutex::default() }
+        Latencies { metrics: member.metrics().clone(), last_fast_bucket, limit_ms, history: Mutex::default() }
     }
 
     pub fn sample(&self) {

@@ -106,7 +106,7 @@ impl Doctor {
         Arc::new(Doctor {
             member: member.clone(),
             activity: activity.clone(),
-            peers: links::Connections::new(member.settings.dialing.clone()),
+            peers: links::Connections::new(member.dialing().clone()),
             message_bytes_max: (config.max_request_bytes as usize)
                 .max(BATCH_BYTES_MAX)
                 .saturating_add(MESSAGE_OVERHEAD_BYTES),
@@ -152,20 +152,20 @@ impl Doctor {
             let moment = self.moment(syncs.slowest_since_last_call(&self.member));
             self.timeline().add(moment);
             self.member
-                .metrics
+                .metrics()
                 .episodes
                 .take()
                 .into_iter()
                 .for_each(|episode| self.timeline().record(moment.at, episode));
             let entries_wait = moment.has_leader && self.timeline().stalled_for() >= STALL_MIN;
-            self.member.gauges.set_writes_stall(log_hangs || entries_wait);
+            self.member.gauges().set_writes_stall(log_hangs || entries_wait);
             tokio::time::sleep(trend::SAMPLE_INTERVAL).await;
         }
     }
 
     fn warn_if_forced(&self, warned_at: &mut Option<Instant>) {
         let is_due = self.forces_new_cluster && warned_at.is_none_or(|at| at.elapsed() >= FORCED_WARNING_INTERVAL);
-        if is_due && self.member.published.reader.view().members().iter().count() > 1 {
+        if is_due && self.member.view().members().iter().count() > 1 {
             let message = "--force-new-cluster is still set, and the cluster has other members; remove the flag, or the \
                            next start removes them and loses their newer writes";
             telemetry::logging::warn(message, &[]);
@@ -174,19 +174,19 @@ impl Doctor {
     }
 
     fn moment(&self, slowest_sync: Duration) -> Moment {
-        let (member, node) = (&self.member, self.member.published.status.get());
-        let view = member.published.reader.view();
+        let (member, node) = (&self.member, self.member.status().get());
+        let view = member.view();
         Moment {
             at: self.started_at.elapsed(),
             term: node.term,
             has_leader: node.leader != 0,
             handover_term: node.handover_term,
-            is_voter: !member.published.status.is_learner(),
+            is_voter: !member.status().is_learner(),
             last_index: node.last_index,
             applied_index: view.applied_entry().index,
             revision: view.kv().revision(),
             keys: view.kv().live_keys(),
-            is_installing: member.gauges.is_installing(),
+            is_installing: member.gauges().is_installing(),
             failed_proposals: node.proposals_failed,
             slowest_sync,
         }
@@ -200,13 +200,13 @@ impl Doctor {
     /// linearizable reads keep working while disks hang, so a test read alone would miss this.
     pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let why = "entries have waited for seconds, for a disk or for the network; run `etcdctl doctor`";
-        self.member.gauges.are_writes_stalled().then(|| ("writes", why.to_owned()))
+        self.member.gauges().are_writes_stalled().then(|| ("writes", why.to_owned()))
     }
 
     /// Why clients should use other members, although this one may still commit writes.
     pub fn why_unready(&self) -> Option<(&'static str, String)> {
         let why = "a write of the database has not ended for seconds; run `etcdctl doctor`";
-        (self.member.gauges.commit_age() >= COMMIT_HANG_MIN).then(|| ("writes", why.to_owned()))
+        (self.member.gauges().commit_age() >= COMMIT_HANG_MIN).then(|| ("writes", why.to_owned()))
     }
 
     /// Without this call, the next start reports a crash.
@@ -233,7 +233,7 @@ impl Doctor {
 
     /// Sends a request to the health checks of all voters, this one included. Returns the responses that came in time.
     pub async fn ask_checks(self: &Arc<Self>, request: Bytes, timeout: Duration) -> Vec<Bytes> {
-        let view = self.member.published.reader.view();
+        let view = self.member.view();
         let voters: Vec<_> = view.members().voters().map(|member| member.to_proto().peer_urls).collect();
         drop(view);
         let peers = self.peers.client();
@@ -264,10 +264,10 @@ impl Doctor {
     }
 
     async fn gather_all(&self, proof: WriteProof) -> ClusterFacts {
-        let view = self.member.published.reader.view();
+        let view = self.member.view();
         let (members, members_index) = (view.members().to_proto(), view.applied_entry().index);
         drop(view);
-        let others = members.iter().filter(|member| member.id != self.member.identity.member_id);
+        let others = members.iter().filter(|member| member.id != self.member.member_id());
         let (mut own, replies) =
             tokio::join!(self.gather_own(proof), join_all(others.map(|member| self.facts_of(member, proof))));
         for reply in replies.iter().flatten().filter(|reply| reply.is_of_other_member) {
@@ -275,10 +275,10 @@ impl Doctor {
             to_it.for_each(|link| link.error.clone_from(&reply.facts.error));
         }
         let is_registry_known = own.services.is_some()
-            || self.member.settings.service_checks.is_some()
+            || self.member.service_checks().is_some()
             || replies.iter().flatten().any(|reply| reply.facts.services.is_some());
         if !is_registry_known {
-            let keys = mvcc::Image::clone(self.member.published.reader.view().kv());
+            let keys = mvcc::Image::clone(self.member.view().kv());
             own.services = self.unchecked.facts(keys).await;
         }
         // A member that runs etcd tells only its version, which does not show that it has caught up.
@@ -286,7 +286,7 @@ impl Doctor {
             let mut replies = replies.iter().flatten().filter(|reply| !reply.is_of_other_member);
             replies.any(|reply| reply.facts.id == member.id && reply.facts.detail() == Detail::Version)
         };
-        let untested = members.iter().filter(is_untested).filter(|_| self.member.published.status.has_leader());
+        let untested = members.iter().filter(is_untested).filter(|_| self.member.status().has_leader());
         let try_read = async |member: &Member| Trial {
             member_id: member.id,
             read: Some(self.read_at(member).await),

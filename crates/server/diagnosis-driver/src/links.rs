@@ -80,7 +80,7 @@ enum LinkError {
 impl Doctor {
     /// For a response on a connection that exists, and again for all round trips.
     pub(crate) fn timeout(&self) -> Duration {
-        self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+        self.member.limits().election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
     }
 
     /// The first URL of a member at which this cluster answers. That may need a lookup and a handshake too, and a link that is
@@ -89,7 +89,7 @@ impl Doctor {
         let attempt = |url: &'a String| async move {
             let list = self.peers.client().members(url, 2 * self.timeout()).await?;
             match list.cluster {
-                cluster if cluster == self.member.identity.cluster_id => Ok(url.as_str()),
+                cluster if cluster == self.member.cluster_id() => Ok(url.as_str()),
                 cluster => Err(LinkError::OtherCluster { url: url.clone(), cluster }),
             }
         };
@@ -104,7 +104,7 @@ impl Doctor {
         let url = match self.find(member).await {
             Ok(url) => url,
             Err(error @ LinkError::Request(RequestError::Unreachable { cause, .. })) => {
-                let has_old_connection = self.member.metrics.peers.is_active(member.id);
+                let has_old_connection = self.member.metrics().peers.is_active(member.id);
                 return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
             }
             Err(error) => return failed(error.to_string()),
@@ -148,14 +148,14 @@ impl Doctor {
             let url = self.find(member).await.ok()?;
             peers.members(url, 2 * self.timeout()).await.err()
         };
-        let others = members.iter().filter(|member| member.id != self.member.identity.member_id);
+        let others = members.iter().filter(|member| member.id != self.member.member_id());
         let refusal = join_all(Vec::from_iter(others.map(refusal_by))).await.into_iter().flatten().next()?;
         Some(format!("with its TLS settings for peers, a connection fails: {refusal}"))
     }
 
     /// See [`MemberFacts::moved_to`]. The flag alone proves nothing, since it may be outdated after a `member update`.
     pub(crate) async fn moved_to(&self, members: &[Member]) -> Vec<String> {
-        let id = self.member.identity.member_id;
+        let id = self.member.member_id();
         let is_elsewhere = |own: &Member| own.peer_urls.iter().all(|url| !self.peer_urls.contains(url));
         if !members.iter().any(|member| member.id == id && is_elsewhere(member)) {
             return Vec::new();

@@ -24,12 +24,12 @@ const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
 
 impl Doctor {
     pub(crate) async fn gather_own(&self, proof: WriteProof) -> MemberFacts {
-        let (member, id) = (&self.member, self.member.identity.member_id);
+        let (member, id) = (&self.member, self.member.member_id());
         if proof != WriteProof::Recent {
             // The caller is about to act, and may have changed a certificate a moment ago.
             self.peers.renew();
         }
-        let others = member.published.reader.view().members().to_proto();
+        let others = member.view().members().to_proto();
         let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other, proof)));
         let latest = if proof == WriteProof::Recent { &self.links } else { &self.fresh_links };
         let links = latest.get(LINKS_AGE_MAX, links).shared();
@@ -59,7 +59,7 @@ impl Doctor {
         );
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
-        let (node, view) = (member.published.status.get(), member.published.reader.view());
+        let (node, view) = (member.status().get(), member.view());
         let recent = self.trend.up_to(Sample::of(member));
         let (free_bytes, path) = files.room.unwrap_or_default();
         let mut episodes = self.timeline().episodes(self.started_at.elapsed());
@@ -75,7 +75,7 @@ impl Doctor {
             id,
             detail: Detail::All as i32,
             error: String::new(),
-            version: member.identity.version.to_string(),
+            version: member.version().to_string(),
             quorate_version: buildinfo::VERSION.to_owned(),
             leader: node.leader,
             term: node.term,
@@ -88,19 +88,19 @@ impl Doctor {
                 path,
                 free_bytes: i64::try_from(free_bytes).unwrap_or(i64::MAX),
                 path_without_inodes: files.path_without_inodes.unwrap_or_default(),
-                commit_ms: millis(member.gauges.commit_age()),
+                commit_ms: millis(member.gauges().commit_age()),
                 ..recent.disk
             }),
             time_ms: now_ms(),
             certificates: files.certificates,
             settings: self.settings.clone(),
-            election_timeout_ms: millis(member.settings.limits.election_timeout),
+            election_timeout_ms: millis(member.limits().election_timeout),
             archive: member.archive.as_ref().map(|archive| archive.report(&view).response),
             archive_lost_objects: recent.has_archive_losses,
             audit_error: self.activity.audit_log.as_ref().and_then(|log| log.failure()).unwrap_or_default(),
-            shortages: member.sharing.overload.shortages.recent(),
+            shortages: member.overload().shortages.recent(),
             slow_watchers: recent.slow_watchers as i64,
-            invalid_limit_keys: member.sharing.rules.current().invalid_keys() as i64,
+            invalid_limit_keys: member.rules().current().invalid_keys() as i64,
             services: self.services.borrow().clone(),
             conflicts: Some(self.conflicts.borrow().clone()),
             write,
@@ -108,7 +108,7 @@ impl Doctor {
             episodes,
             size: self.size.borrow().clone(),
             unusable_files: files.unusable,
-            refused_certificate: member.metrics.peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
+            refused_certificate: member.metrics().peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
             has_users: view.auth().is_enabled(),
             stopping: self.running.get().is_some_and(|(_, handle)| handle.stopped().now_or_never().is_some()),
             wants_users: self.wants_auth,
@@ -142,8 +142,8 @@ impl Doctor {
     }
 
     async fn store(&self) -> StoreFacts {
-        let (view, quota_bytes) = (self.member.published.reader.view(), self.member.settings.quota_bytes.max(0));
-        let (keys, compacted_ms) = (view.kv(), self.member.gauges.compaction_last().saturating_mul(1000));
+        let (view, quota_bytes) = (self.member.view(), self.member.quota_bytes().max(0));
+        let (keys, compacted_ms) = (view.kv(), self.member.gauges().compaction_last().saturating_mul(1000));
         let file_bytes = keys.size() as i64;
         let is_large = file_bytes > LARGE_BYTES || (quota_bytes > 0 && file_bytes > quota_bytes / 4);
         StoreFacts {

@@ -19,7 +19,7 @@ const WRITE_AGE_MAX: Duration = Duration::from_secs(2);
 impl Doctor {
     /// The write and the read. Without a leader, neither is tried.
     pub(crate) async fn probe(&self, proof: WriteProof) -> Option<(Attempt, Attempt)> {
-        let (_, handle) = self.running.get().filter(|_| self.member.published.status.has_leader())?;
+        let (_, handle) = self.running.get().filter(|_| self.member.status().has_leader())?;
         let timeout = 2 * self.timeout();
         let write = async {
             let age_max = match proof {

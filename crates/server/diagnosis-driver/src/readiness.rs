@@ -29,7 +29,7 @@ impl Doctor {
         // several syncs, which would make a leader on a slow disk hand over.
         let proof = if self.can_write_now().await { WriteProof::Read } else { WriteProof::Fresh };
         let mut facts = self.gather_all(proof).await;
-        let others = facts.members.iter().filter(|member| member.id != self.member.identity.member_id);
+        let others = facts.members.iter().filter(|member| member.id != self.member.member_id());
         let told = others.filter_map(|member| Some((member, facts.facts.iter().find(|told| told.id == member.id)?)));
         let last_looks = told.filter(|(_, told)| told.detail() > Detail::Nothing).map(async |(member, told)| {
             // No test read was made where there was no leader a moment ago.

@@ -27,7 +27,7 @@ pub struct Sample {
 
 impl Sample {
     pub fn of(member: &MemberContext) -> Sample {
-        let (node, syncs) = (member.published.status.get(), &member.metrics.wal_fsync);
+        let (node, syncs) = (member.status().get(), &member.metrics().wal_fsync);
         let counts = syncs.counts();
         // The bucket after a bound has the durations above it.
         let slow = counts[1..].iter().zip(syncs.buckets().bounds).filter(|(_, bound)| **bound >= SLOW_SYNC_SECS);
@@ -37,7 +37,7 @@ impl Sample {
             syncs: counts.iter().sum(),
             slow_syncs: slow.map(|(count, _)| count).sum(),
             has_unsynced: node.unsynced_bytes > 0,
-            slow_watchers: member.hubs.stats().slow_watchers,
+            slow_watchers: member.hubs().stats().slow_watchers,
             archive_losses: member.archive.as_ref().map_or(0, |archive| archive.status().losses),
         }
     }
@@ -50,7 +50,7 @@ pub struct Syncs(Vec<u64>);
 impl Syncs {
     /// The lower bound of its bucket.
     pub fn slowest_since_last_call(&mut self, member: &MemberContext) -> Duration {
-        let syncs = &member.metrics.wal_fsync;
+        let syncs = &member.metrics().wal_fsync;
         let before = std::mem::replace(&mut self.0, syncs.counts().to_vec());
         let has_grown = |bucket: &usize| self.0[*bucket] > before.get(*bucket).copied().unwrap_or(0);
         let slowest = (1..self.0.len()).rfind(has_grown);

@@ -29,7 +29,7 @@ impl AccountingService {
         let (key, range_end) = mvcc::prefix::range(&prefix);
         credentials.range(handle, &handle.view(), key, &range_end).await.map_err(status)?;
         let request = ReportRequest { prefix: prefix.clone(), depth, rows_max, counts_history: true };
-        let report = handle.shared.clone().usage_report(request).await?;
+        let report = handle.shared().clone().usage_report(request).await?;
         // The report is of a newer view, in which the permission may be gone.
         let view = handle.view();
         credentials.range(handle, &view, key, &range_end).await.map_err(status)?;

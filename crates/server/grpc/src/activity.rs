@@ -36,9 +36,9 @@ impl ActivityService {
             limit => limit.min(ROWS_MAX),
         };
         let activity = self.recorder.activity.clone();
-        let shared = handle.shared.clone();
+        let shared = handle.shared().clone();
         // Merging the tables of many threads would delay the other calls of this one.
-        let report = move || (activity.top.report(Instant::now(), limit), shared.sharing.overload.holdings());
+        let report = move || (activity.top.report(Instant::now(), limit), shared.overload().holdings());
         let (report, mut holdings) = on_reader_thread(report).await?;
         holdings.truncate(limit);
         Ok(Response::new(TopResponse { header: self.recorder.handle.latest_header(), holdings, ..report }))
@@ -54,7 +54,7 @@ impl ActivityService {
         if caller.is_empty() {
             return Err(Status::invalid_argument("etcdserver: caller is not provided"));
         }
-        let connections = handle.shared.sharing.overload.ledger.disconnect(caller, Some(&peer_of(&request).account));
+        let connections = handle.overload().ledger.disconnect(caller, Some(&peer_of(&request).account));
         logging::info("disconnected a caller", &[("name", caller.into()), ("connections", connections.into())]);
         Ok(Response::new(DisconnectResponse {
             header: self.recorder.handle.latest_header(),

@@ -28,7 +28,7 @@ impl AuthService {
         if !auth.is_enabled() {
             return Err(ClientError::AuthNotEnabled);
         }
-        let passwords = &self.handle.shared.auth.passwords;
+        let passwords = self.handle.passwords();
         let Some(user) = auth.user(login.name) else { return Err(passwords.refuse(login).await) };
         passwords.verify(login, user).await?;
         Ok(auth.revision())
@@ -73,7 +73,7 @@ impl AuthService {
     }
 
     async fn new_token(&self, name: &str, revision: u64) -> Result<NewToken, Failure> {
-        let (guard, name) = (self.handle.shared.auth.guard.clone(), name.to_owned());
+        let (guard, name) = (self.handle.guard().clone(), name.to_owned());
         Ok(on_reader_thread(move || guard.new_token(&name, revision)).await??)
     }
 
@@ -89,13 +89,13 @@ impl AuthService {
             return Ok((password, String::new()));
         }
         let user = self.handle.view().auth().user(name).cloned();
-        Ok((String::new(), self.handle.shared.auth.passwords.hash(password, user).await?))
+        Ok((String::new(), self.handle.passwords().hash(password, user).await?))
     }
 
     /// Refuses a hash that a client sends in place of a password if the user would end up with the empty one. Members of
     /// 3.4 ignore the hash, and take the password.
     async fn check_hash(&self, hashed: &str) -> Result<(), Failure> {
-        let passwords = &self.handle.shared.auth.passwords;
+        let passwords = self.handle.passwords();
         if self.predates_hashes() || passwords.is_hash_of_empty(hashed.to_owned()).await? {
             return Err(empty_password());
         }
@@ -152,7 +152,7 @@ impl AuthService {
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         self.handle.catch_up().await.map_err(status)?;
-        let needs_no_role = self.handle.shared.identity.version >= Version::V3_7;
+        let needs_no_role = self.handle.version() >= Version::V3_7;
         let privilege = if needs_no_role { Method::AuthStatus.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;
         let view = self.handle.view();

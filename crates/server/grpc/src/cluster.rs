@@ -36,7 +36,7 @@ struct PendingChange<'a> {
 impl Drop for PendingChange<'_> {
     fn drop(&mut self) {
         if let Some(ticket) = self.change {
-            self.handle.shared.notify(Event::CancelConfChange { ticket });
+            self.handle.notify(Event::CancelConfChange { ticket });
         }
     }
 }

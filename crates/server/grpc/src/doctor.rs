@@ -30,7 +30,7 @@ impl DoctorService {
         let credentials = admit(&self.handle, &request)?;
         credentials.require(&self.handle, Method::Repair.privilege()).await.map_err(status)?;
         // A proxy or a load balancer may have chosen another member.
-        let own_id = self.handle.shared.identity.member_id;
+        let own_id = self.handle.member_id();
         if request.get_ref().member_id != own_id {
             return Err(Status::failed_precondition(format!("the request has reached another member, {own_id:x}")));
         }
@@ -49,12 +49,12 @@ pub async fn facts_for(
     credentials: &Credentials,
     age_max: Duration,
 ) -> Result<ClusterFacts, Status> {
-    if credentials.has_token() || handle.shared.published.status.get().leader != 0 {
+    if credentials.has_token() || handle.status().get().leader != 0 {
         credentials.require(handle, Method::Diagnose.privilege()).await.map_err(status)?;
     }
     let mut facts = doctor.facts(age_max).await.ok_or_else(|| status(ClientError::Stopped))?;
     // Until authentication is on, everybody passes for root.
-    if handle.shared.auth.is_awaited() || credentials.require(handle, Privilege::Admin).await.is_err() {
+    if handle.awaits_auth() || credentials.require(handle, Privilege::Admin).await.is_err() {
         diagnosis::facts::remove_private(&mut facts);
     }
     Ok(facts)

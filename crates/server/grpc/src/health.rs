@@ -20,15 +20,15 @@ pub struct HealthService {
 
 impl HealthService {
     fn state(&self) -> HealthCheckResponse {
-        let shared = &self.handle.shared;
-        let pauses = shared.settings.gates.enabled(Gate::StopGRPCServiceOnDefrag) && shared.gauges.is_defragmenting();
+        let handle = &self.handle;
+        let pauses = handle.gates().enabled(Gate::StopGRPCServiceOnDefrag) && handle.gauges().is_defragmenting();
         let status = if pauses { ServingStatus::NotServing } else { ServingStatus::Serving };
         HealthCheckResponse { status: status as i32 }
     }
 
     /// Waits until the state differs from `last`.
     async fn next(&self, last: &HealthCheckResponse) -> HealthCheckResponse {
-        let mut changes = self.handle.shared.gauges.defragmentations();
+        let mut changes = self.handle.gauges().defragmentations();
         loop {
             let state = self.state();
             if state != *last {

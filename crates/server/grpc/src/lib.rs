@@ -66,13 +66,9 @@ impl Services {
         autopilot: &Arc<autopilot_driver::AutopilotDriver>,
         tracer: Option<Arc<Tracer>>,
     ) -> Arc<Services> {
-        let metrics = handle.shared.metrics.clone();
-        let context = CallContext {
-            metrics,
-            slow: handle.shared.settings.limits.slow_call,
-            tracer,
-            recorder: Some(recorder.clone()),
-        };
+        let metrics = handle.metrics().clone();
+        let context =
+            CallContext { metrics, slow: handle.limits().slow_call, tracer, recorder: Some(recorder.clone()) };
         Arc::new(Services {
             kv: Arc::new(kv::KvService { handle: handle.clone() }),
             lease: Arc::new(lease::LeaseService { handle: handle.clone() }),
@@ -100,7 +96,7 @@ impl Services {
 
     /// The largest message received.
     pub fn receive_bytes_max(&self) -> usize {
-        self.handle.shared.settings.limits.receive_bytes_max()
+        self.handle.limits().receive_bytes_max()
     }
 
     /// For interfaces that log calls which reach no service.

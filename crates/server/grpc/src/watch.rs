@@ -49,15 +49,15 @@ fn open(
     // Boxed, since `unfold` moves it with every response.
     let session = Box::new(Session {
         termination: Termination::of(&handle, request.metadata()).or_when_left_behind(&handle, request.metadata()),
-        stream: handle.watch_hub.open(&caller, &peer.account),
-        watchers: handle.shared.sharing.overload.watchers_of(&caller, &peer.account),
+        stream: handle.watch_hub().open(&caller, &peer.account),
+        watchers: handle.overload().watchers_of(&caller, &peer.account),
         peer,
         tap: request.get_ref().tap.clone(),
         requests: Some(request.into_inner()),
         credentials,
         watcher: WatchingUser::default(),
         symptoms: WatchSymptoms::new(),
-        epoch: handle.shared.auth.guard.epoch(),
+        epoch: handle.guard().epoch(),
         handle,
     });
     Ok(Box::pin(stream::unfold(Some(session), |session| async move {
@@ -71,8 +71,7 @@ fn open(
 
 /// Encodes a response, or the beginning of a large one, and measures how long that takes.
 fn write(output: StreamResponse, out: &mut Vec<u8>, handle: &MemberHandle, peer: &ConnectionState) -> Option<Rest> {
-    let (began, len, events, metrics) =
-        (Instant::now(), output.encoded_len(), output.event_count(), &handle.shared.metrics);
+    let (began, len, events, metrics) = (Instant::now(), output.encoded_len(), output.event_count(), handle.metrics());
     let rest = if len <= SMALL_BYTES && !output.is_stored() {
         framing::append(out, len, |out| output.encode(out));
         None
@@ -99,7 +98,7 @@ fn pieces_of(events: Events, handle: &MemberHandle, peer: &ConnectionState) -> l
             stream::iter(std::iter::from_fn(move || held.next_piece(SMALL_BYTES).map(Ok))).boxed()
         }
         Events::Stored(stored) => {
-            let (shared, account) = (handle.shared.clone(), &peer.account);
+            let (shared, account) = (handle.shared().clone(), &peer.account);
             large::pieces(handle, Box::new(Batches::new(vec![Part::Events(stored)], shared, account.caller(), account)))
         }
     }
@@ -124,7 +123,7 @@ struct Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        if self.stream.watcher_count() > 0 && self.handle.shared.published.status.has_leader() {
+        if self.stream.watcher_count() > 0 && self.handle.status().has_leader() {
             self.symptoms.note_cut(&self.handle);
         }
     }
@@ -134,8 +133,8 @@ impl Session {
     async fn next(&mut self) -> Result<StreamResponse, Status> {
         loop {
             // While this reads the old epoch, no event that followed a permission change has reached the stream yet.
-            while self.epoch != self.handle.shared.auth.guard.epoch() {
-                self.epoch = self.handle.shared.auth.guard.epoch();
+            while self.epoch != self.handle.guard().epoch() {
+                self.epoch = self.handle.guard().epoch();
                 recheck_permissions(&self.handle, &self.credentials, &self.watcher, &self.stream).await?;
             }
             if let Some(output) = self.stream.next() {
@@ -145,7 +144,7 @@ impl Session {
                     if matches!(output.kind(), ResponseKind::Events | ResponseKind::Progress | ResponseKind::Compacted)
                 );
                 match output.kind() {
-                    ResponseKind::Events => self.handle.shared.metrics.watch_events.add(output.event_count() as u64),
+                    ResponseKind::Events => self.handle.metrics().watch_events.add(output.event_count() as u64),
                     ResponseKind::Progress | ResponseKind::Created => {}
                     ResponseKind::Refused | ResponseKind::Canceled | ResponseKind::Compacted => {
                         self.watchers.reduce_to(self.stream.watcher_count());

@@ -33,7 +33,7 @@ impl WatchSymptoms {
             return;
         }
         if create.start_revision - 1 > handle.view().kv().revision() {
-            handle.shared.metrics.episodes.note(Kind::FutureWatch, |episode| episode.revision = create.start_revision);
+            handle.metrics().episodes.note(Kind::FutureWatch, |episode| episode.revision = create.start_revision);
         }
         if create.range_end.is_empty() {
             note_wait_for(handle, &create.key);
@@ -44,7 +44,7 @@ impl WatchSymptoms {
     pub fn note_cut(&self, handle: &MemberHandle) {
         let quiet = self.last_message.elapsed();
         if self.lacks_start_revision && quiet >= QUIET_MIN {
-            handle.shared.metrics.episodes.note(Kind::CutWatch, |episode| episode.length_ms = quiet.as_millis() as i64);
+            handle.metrics().episodes.note(Kind::CutWatch, |episode| episode.length_ms = quiet.as_millis() as i64);
         }
     }
 }
@@ -58,6 +58,6 @@ pub fn note_wait_for(handle: &MemberHandle, key: &[u8]) {
     if is_named_like_one
         && handle.view().kv().key_meta(key).is_some_and(|meta| meta.has_lease() && meta.value_len() == 0)
     {
-        handle.shared.metrics.episodes.note(Kind::LockWait, |episode| episode.detail = Bytes::copy_from_slice(key));
+        handle.metrics().episodes.note(Kind::LockWait, |episode| episode.detail = Bytes::copy_from_slice(key));
     }
 }

@@ -76,13 +76,13 @@ impl IntegrityDriver {
     }
 
     async fn answer(&self, handle: &MemberHandle, request: IntegrityRequest) -> Result<IntegrityResponse, Refusal> {
-        let identity = &self.member.identity;
+        let identity = self.member.identity();
         if (request.cluster_id, request.member_id) != (identity.cluster_id, identity.member_id) {
             return Err(Refusal::OtherMember);
         }
         // A cluster keeps its ID after `--force-new-cluster`, but its history differs from that of the members that it
         // has dropped.
-        let is_from_member = self.member.published.reader.view().members().get(request.sender_id).is_some();
+        let is_from_member = self.member.view().members().get(request.sender_id).is_some();
         if is_from_member && request.sender_unopened {
             self.unopened.lock().insert(request.sender_id, Instant::now());
         }
@@ -109,7 +109,7 @@ impl IntegrityDriver {
         if !integrity::repair::can_donate(&self.facts()) {
             return Err(Refusal::Unfit);
         }
-        let applied = self.member.published.reader.view().applied_entry().index;
+        let applied = self.member.view().applied_entry().index;
         tokio::time::sleep(self.donor.pace.pause(part.len(), applied, Instant::now())).await;
         let response = IntegrityResponse { transfer: transfer.id, part, checksum: transfer.checksum, ..response };
         *slot = (transfer.chunks.remaining() > 0).then(|| Transfer { used_at: Instant::now(), ..transfer });
@@ -137,7 +137,7 @@ impl IntegrityDriver {
             offset: 0,
             checksum: 0,
             used_at: Instant::now(),
-            _pin: self.member.gauges.pins.mark(),
+            _pin: self.member.pins().mark(),
         };
         let snapshot = snapshot.encode_to_vec().into();
         Ok((transfer, IntegrityResponse { snapshot, database_bytes: source.len(), ..IntegrityResponse::default() }))

@@ -75,13 +75,13 @@ impl IntegrityDriver {
     pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<IntegrityDriver> {
         let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
         let (orders, order_queue) = mpsc::channel(1);
-        let earlier = verdict::read(&disk::RealDisk, &dir).into_facts(member.identity.member_id);
+        let earlier = verdict::read(&disk::RealDisk, &dir).into_facts(member.member_id());
         if earlier.verdict_lost {
             let fields = [("path", dir.path(wal::layout::VERDICT).display().to_string().into())];
             telemetry::logging::warn("cannot read the result of an earlier comparison; the data may differ", &fields);
         }
         let facts = IntegrityFacts {
-            verified: member.was_verified_at_start,
+            verified: member.was_verified_at_start(),
             repairs_in_last_day: fetch::repairs_in_last_day(&dir),
             ..earlier
         };
@@ -90,7 +90,7 @@ impl IntegrityDriver {
             member: member.clone(),
             repairs_itself: config.automation.repairs_itself,
             has_corruption_check: config::member_options::has_corruption_check(config),
-            peers: survey::Peers::new(member.settings.dialing.clone(), member.identity.cluster_id, facts.id, config),
+            peers: survey::Peers::new(member.dialing().clone(), member.cluster_id(), facts.id, config),
             facts: Mutex::new(facts),
             scrubbed_at: Mutex::default(),
             is_scrub_wanted: AtomicBool::new(false),
@@ -172,7 +172,7 @@ impl IntegrityDriver {
 
     /// The segments that a start would read now, or why it could not. Blocks on the disk.
     pub fn needed_segments(&self) -> Result<Vec<PathBuf>, WalError> {
-        let snapshot_index = || self.member.published.status.get().snapshot_index;
+        let snapshot_index = || self.member.status().get().snapshot_index;
         let check = || wal::needed_segments(&disk::RealDisk, self.dir.wal(), snapshot_index());
         // A new snapshot and a purge may have come between the index and the files.
         check().or_else(|_| check())
@@ -207,7 +207,7 @@ impl IntegrityDriver {
     pub async fn until_stalled_without_donor(&self) -> String {
         loop {
             let facts = self.facts();
-            if facts.stalled && self.member.published.reader.view().members().len() == 1 {
+            if facts.stalled && self.member.view().members().len() == 1 {
                 return facts.damage;
             }
             tokio::time::sleep(APPLIER_TIMEOUT).await;
@@ -217,7 +217,7 @@ impl IntegrityDriver {
     /// Reads that could correct their page have reported no error.
     fn note_damage_of_reads(&self) {
         let repairs = self.repairs();
-        if let Some(damage) = self.member.published.reader.view().kv().damage() {
+        if let Some(damage) = self.member.view().kv().damage() {
             self.note_damage(repairs, &damage.to_string(), damage.is_corrected);
         }
     }
@@ -247,10 +247,10 @@ fn unix_secs() -> u64 {
 /// Call this immediately after each verdict. Until then, a member whose data differs could still send its database to a
 /// healthy one. Callers hold the lock on the facts, so that an older verdict cannot overwrite a newer one.
 fn publish_verdict(member: &MemberContext, facts: &IntegrityFacts) {
-    member.gauges.set_data_unfit(!integrity::is_fit(facts));
-    member.gauges.set_data_refuted(integrity::is_refuted(facts));
-    member.gauges.set_data_overruled(facts.overruled);
+    member.gauges().set_data_unfit(!integrity::is_fit(facts));
+    member.gauges().set_data_refuted(integrity::is_refuted(facts));
+    member.gauges().set_data_overruled(facts.overruled);
     member
-        .gauges
+        .gauges()
         .set_differing_ids(facts.outvoted_ids.iter().copied().chain(facts.disputed.then_some(facts.id)).collect());
 }

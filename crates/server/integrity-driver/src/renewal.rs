@@ -24,7 +24,7 @@ pub(crate) enum Renewal {
 pub(crate) async fn run(handle: &MemberHandle, mut requests: mpsc::Receiver<Renewal>) {
     while let Some(renewal) = requests.recv().await {
         if renewal == Renewal::Segment {
-            handle.shared.notify(Event::BeginSegment);
+            handle.notify(Event::BeginSegment);
         }
         if renewal >= Renewal::Snapshot {
             // The one request that enters the log, changes nothing, and works during any alarm.
@@ -32,6 +32,6 @@ pub(crate) async fn run(handle: &MemberHandle, mut requests: mpsc::Receiver<Rene
             let fill = |entry: &mut InternalRaftRequest| entry.alarm = Some(request);
             let _may_lack_a_leader = Box::pin(handle.propose_as(Op::Alarm, Caller::default(), fill)).await;
         }
-        handle.shared.call_applier(move |applier| applier.renew_files(renewal >= Renewal::Snapshot)).await;
+        handle.call_applier(move |applier| applier.renew_files(renewal >= Renewal::Snapshot)).await;
     }
 }

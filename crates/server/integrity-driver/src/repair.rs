@@ -40,7 +40,7 @@ impl IntegrityDriver {
                 }
                 Step::AwaitLog(step) => self.await_log(step).await?,
                 Step::OnDisk(step) => {
-                    let applied = self.member.published.reader.view().applied_entry();
+                    let applied = self.member.view().applied_entry();
                     blocking(move || Ok(step.run(applied)?)).await?
                 }
                 // The open files may be all that is left.
@@ -76,7 +76,7 @@ impl IntegrityDriver {
     async fn await_log(&self, mut step: AwaitLog) -> Result<Step, FetchError> {
         let began = Instant::now();
         loop {
-            let status = self.member.published.status.get();
+            let status = self.member.status().get();
             let is_stalled = self.facts.lock().stalled;
             step = match step.poll(&status, is_stalled) {
                 Step::AwaitLog(step) => step,

@@ -54,10 +54,10 @@ impl IntegrityDriver {
             self.facts.lock().recent_index = indexes[0];
             publish_verdict(&self.member, &self.facts.lock());
             unverified_ticks = if facts.verified { 0 } else { COMPARISON_TICKS.min(unverified_ticks + 1) };
-            let is_alone = self.member.published.reader.view().members().len() == 1;
+            let is_alone = self.member.view().members().len() == 1;
             let awaits_comparison = !is_alone && (1..COMPARISON_TICKS).contains(&unverified_ticks);
             self.member
-                .gauges
+                .gauges()
                 .set_data_trusted(!awaits_comparison && !facts.disputed && !integrity::is_outvoted(&facts));
             self.donor.end_idle_transfer();
             sleep(TICK).await;
@@ -125,7 +125,7 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
 impl Rounds<'_> {
     async fn survey(&self) -> Survey {
         let member = &self.driver.member;
-        let members = member.published.reader.view().members().to_proto();
+        let members = member.view().members().to_proto();
         self.driver.peers.survey(members).await
     }
 
@@ -200,7 +200,7 @@ impl Rounds<'_> {
         let database = identity(&driver.dir.db()).ok();
         // Another process may have replaced the file.
         let is_open = |file| is_written(file).unwrap_or(false);
-        if database == self.database || driver.member.gauges.is_installing() || !database.is_some_and(is_open) {
+        if database == self.database || driver.member.gauges().is_installing() || !database.is_some_and(is_open) {
             return;
         }
         self.database = database;
@@ -221,7 +221,7 @@ impl Rounds<'_> {
     }
 
     fn count_comparison(&self, own: &[CompactionHash], told: Option<&CompactionHash>) {
-        let metrics = &self.driver.member.metrics;
+        let metrics = self.driver.member.metrics();
         match told.and_then(|told| Some((integrity::is_hash_equal(own, told)?, told.revision))) {
             Some((true, revision)) => {
                 self.driver.equal_hashes_revision.fetch_max(revision, Ordering::Relaxed);
@@ -235,12 +235,12 @@ impl Rounds<'_> {
     fn own_hashes(&self) -> Vec<CompactionHash> {
         let member = &self.driver.member;
         let to_proto = |hash: &mvcc::HashKv| CompactionHash {
-            member_id: member.identity.member_id,
+            member_id: member.member_id(),
             revision: hash.hash_revision,
             previous_revision: hash.compact_revision,
             hash: hash.hash,
         };
-        member.published.reader.view().kv().compaction_hashes().iter().map(to_proto).collect()
+        member.view().kv().compaction_hashes().iter().map(to_proto).collect()
     }
 
     /// Does nothing if a snapshot has replaced the data that was compared, since the earlier digests go with it.

@@ -109,12 +109,12 @@ impl Scrub<'_> {
 
     fn read_database(&mut self) -> Result<(), Ended> {
         // Pages that are added meanwhile are left to the next scrub, so that this one ends.
-        let size = self.driver.member.published.reader.view().kv().size();
+        let size = self.driver.member.view().kv().size();
         let mut position = Some(0);
         while let Some(offset) = position.filter(|offset| *offset < size) {
             position = self.step(|scrub| {
                 let repairs = scrub.driver.repairs();
-                let view = scrub.driver.member.published.reader.view();
+                let view = scrub.driver.member.view();
                 scrub.driver.facts.lock().scrub_percent = (offset * 100 / size).min(99) as i64;
                 view.kv().scrub(offset, STEP_BYTES).unwrap_or_else(|error| {
                     scrub.driver.note_damage(repairs, &error.to_string(), false);
@@ -128,7 +128,7 @@ impl Scrub<'_> {
     fn read_log(&mut self) -> Result<Option<Renewal>, Ended> {
         let IntegrityDriver { member, facts, .. } = self.driver;
         facts.lock().scrub_percent = 0;
-        let status = member.published.status.get();
+        let status = member.status().get();
         let mut log = self.driver.log_scrub(&status);
         loop {
             match self.step(|_| log.step(STEP_BYTES))? {
@@ -139,7 +139,7 @@ impl Scrub<'_> {
                 Err(_) => return Ok(None),
             }
         }
-        let snapshot_index = member.published.status.get().snapshot_index;
+        let snapshot_index = member.status().get().snapshot_index;
         // The reader mistakes a log whose first segments are lost for one that was purged.
         let lost = self.driver.needed_segments().err().filter(|error| matches!(error, WalError::FileNotFound { .. }));
         let lost = lost.map(|error| LogDamage { text: error.to_string(), obsolete_from: Some(u64::MAX) });
@@ -167,7 +167,7 @@ impl Scrub<'_> {
             logging::warn("replacing a damaged snapshot file", &[("error", error.to_string().into())]);
             return Some(Renewal::Snapshot);
         }
-        if self.driver.member.published.reader.view().kv().scrub_commit() {
+        if self.driver.member.view().kv().scrub_commit() {
             return None;
         }
         logging::warn(
@@ -242,9 +242,9 @@ impl Scrub<'_> {
     fn find_lost_path(&self) -> Option<PathBuf> {
         let IntegrityDriver { member, dir, directory, .. } = self.driver;
         let repairs = self.driver.repairs();
-        let applied_index = member.published.reader.view().applied_entry().index;
-        let is_alone = || member.published.reader.view().members().len() == 1;
-        let is_installing = member.gauges.is_installing() || self.driver.facts.lock().repairing;
+        let applied_index = member.view().applied_entry().index;
+        let is_alone = || member.view().members().len() == 1;
+        let is_installing = member.gauges().is_installing() || self.driver.facts.lock().repairing;
         match directory.look(applied_index, is_installing)? {
             Missing::LastSegment => {
                 logging::error("the last segment of the log was deleted or replaced; beginning a new one", &[]);

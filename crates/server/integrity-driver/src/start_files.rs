@@ -34,12 +34,12 @@ impl IntegrityDriver {
     fn read_needed_log(&self) -> Result<(), StartFault> {
         let unlisted =
             |error: wal::WalError| StartFault::File { path: self.dir.wal().to_owned(), error: error.to_string() };
-        let status = self.member.published.status.get();
+        let status = self.member.status().get();
         let mut log = self.log_scrub(&status);
         log.skip_to_snapshot(status.snapshot_index).map_err(unlisted)?;
         // A busy member may write faster than this reads.
         while log.step(STEP_BYTES).map_err(unlisted)? && log.highest_index() <= status.last_index {}
-        let snapshot_index = self.member.published.status.get().snapshot_index;
+        let snapshot_index = self.member.status().get().snapshot_index;
         let needed = log.damage().iter().rfind(|damage| damage.is_needed(snapshot_index));
         needed.map_or(Ok(()), |damage| Err(StartFault::Log(damage.text.clone())))
     }

@@ -3,16 +3,19 @@
 use crate::applier::ApplierItem;
 use crate::archiver::SharedArchiveState;
 use crate::driver::SharedStatus;
+use crate::granted_locks::GrantedLocks;
 use crate::inbox::Inbox;
 use crate::limits::Limits;
 use crate::monitor::gauges::Gauges;
+use crate::pins::Pins;
 use crate::replies::PendingReplies;
 use crate::usage::Accounting;
+use crate::usage::reservations::Reservations;
 use crate::watch::hub::Hubs;
 use admission::Overload;
 use admission::rules::SharedRules;
 use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
-use config::{Config, Gates};
+use config::{ChecksConfig, Config, Gates};
 use disk::{Disk, RealDisk};
 use node::loops::ApplierMessage;
 use node::{Applier, Event, Node, RequestIds};
@@ -30,22 +33,169 @@ use tokio::sync::{oneshot, watch};
 
 /// The member as all services see it. They read its parts, but change the member only through requests.
 pub struct MemberContext {
-    pub identity: Identity,
-    pub settings: Settings,
-    pub published: Published,
-    pub auth: Authentication,
-    pub sharing: Sharing,
-    pub hubs: Hubs,
-    pub granted_locks: crate::granted_locks::GrantedLocks,
-    pub forwarding: Forwarding,
-    pub metrics: Arc<Metrics>,
-    pub gauges: Arc<Gauges>,
-    /// Other members must not mistake this one for unverified while its applier is too busy to answer.
-    pub was_verified_at_start: bool,
+    pub(crate) identity: Identity,
+    pub(crate) settings: Settings,
+    pub(crate) published: Published,
+    pub(crate) auth: Authentication,
+    pub(crate) sharing: Sharing,
+    pub(crate) hubs: Hubs,
+    pub(crate) granted_locks: GrantedLocks,
+    pub(crate) forwarding: Forwarding,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) gauges: Arc<Gauges>,
+    pub(crate) was_verified_at_start: bool,
     pub archive: Option<Arc<SharedArchiveState>>,
     pub(crate) queues: RequestQueues,
 }
 
+/// What is fixed while the member runs.
+impl MemberContext {
+    pub fn identity(&self) -> Identity {
+        self.identity
+    }
+
+    pub fn member_id(&self) -> u64 {
+        self.identity.member_id
+    }
+
+    pub fn cluster_id(&self) -> u64 {
+        self.identity.cluster_id
+    }
+
+    /// The release of etcd that the member reports.
+    pub fn version(&self) -> Version {
+        self.identity.version
+    }
+
+    pub fn gates(&self) -> &Gates {
+        &self.settings.gates
+    }
+
+    pub fn limits(&self) -> &Limits {
+        &self.settings.limits
+    }
+
+    /// The effective `--quota-backend-bytes`; negative if the quota is off.
+    pub fn quota_bytes(&self) -> i64 {
+        self.settings.quota_bytes
+    }
+
+    /// How to connect to other members.
+    pub fn dialing(&self) -> &Dialing {
+        &self.settings.dialing
+    }
+
+    /// `None` if the member runs no health checks of services.
+    pub fn service_checks(&self) -> Option<&ChecksConfig> {
+        self.settings.service_checks.as_ref()
+    }
+
+    /// Whether `--enable-auth` is set.
+    pub fn enables_auth(&self) -> bool {
+        self.auth.is_enabled_by_member
+    }
+
+    /// Other members must not mistake this one for unverified while its applier is too busy to answer.
+    pub fn was_verified_at_start(&self) -> bool {
+        self.was_verified_at_start
+    }
+}
+
+/// What the applier and the driver have published last.
+impl MemberContext {
+    /// The newest state. A client thread gets it more cheaply from its [`crate::handle::MemberHandle`].
+    pub fn view(&self) -> StateView {
+        self.published.reader.view()
+    }
+
+    pub fn reader(&self) -> &StateReader {
+        &self.published.reader
+    }
+
+    pub fn status(&self) -> &Arc<SharedStatus> {
+        &self.published.status
+    }
+
+    /// 0 if there is no leader.
+    pub fn leader_id(&self) -> u64 {
+        *self.published.leader.borrow()
+    }
+
+    /// Follows [`MemberContext::leader_id`].
+    pub fn leader_changes(&self) -> watch::Receiver<u64> {
+        self.published.leader.clone()
+    }
+
+    /// Whether a request of this cost fits into the quota. Free pages count only if the disk is nearly full.
+    pub fn fits_quota(&self, keys: &mvcc::Image, cost_bytes: u64) -> bool {
+        let fits = |bytes: u64| self.settings.quota.fits(bytes, cost_bytes);
+        let needed_bytes = || keys.needed_size() + keys.unwritten_data_bytes();
+        fits(keys.expected_size()) || (fits(needed_bytes()) && self.settings.has_room_for_spare_pages())
+    }
+
+    /// Whether `--enable-auth` or a lone `ETCD_ENABLE_AUTH` asks for authentication, and it is still off.
+    pub fn awaits_auth(&self) -> bool {
+        self.auth.is_wanted && !self.auth.guard.is_enabled()
+    }
+}
+
+/// What the services of all threads use together.
+impl MemberContext {
+    /// Verifies tokens, and knows whether authentication is on.
+    pub fn guard(&self) -> &Arc<Guard> {
+        &self.auth.guard
+    }
+
+    pub fn passwords(&self) -> &Arc<Passwords> {
+        &self.auth.passwords
+    }
+
+    pub fn overload(&self) -> &Overload {
+        &self.sharing.overload
+    }
+
+    /// The limits that are set at run time.
+    pub fn rules(&self) -> &Arc<SharedRules> {
+        &self.sharing.rules
+    }
+
+    /// The space that writes in progress hold within the quotas on prefixes.
+    pub fn reservations(&self) -> &Arc<Reservations> {
+        &self.sharing.accounting.reservations
+    }
+
+    pub fn hubs(&self) -> &Hubs {
+        &self.hubs
+    }
+
+    pub fn granted_locks(&self) -> &GrantedLocks {
+        &self.granted_locks
+    }
+
+    /// Sends requests to other members on behalf of clients.
+    pub fn peer_client(&self) -> &PeerClient {
+        &self.forwarding.client
+    }
+
+    pub fn forwarding(&self) -> &Forwarding {
+        &self.forwarding
+    }
+
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.metrics
+    }
+
+    pub fn gauges(&self) -> &Gauges {
+        &self.gauges
+    }
+
+    /// The responses that hold a view.
+    pub fn pins(&self) -> &Arc<Pins> {
+        &self.gauges.pins
+    }
+}
+
+/// Requests to the member's threads.
 impl MemberContext {
     /// A number that no other request of this member has.
     #[inline]
@@ -118,18 +268,15 @@ pub struct Identity {
 }
 
 /// What the configuration has fixed until the process ends.
-pub struct Settings {
+pub(crate) struct Settings {
     pub gates: Gates,
     pub limits: Limits,
     pub quota: Quota,
-    /// The effective `--quota-backend-bytes`; negative if the quota is off.
     pub quota_bytes: i64,
     /// The database's file, as log lines name it.
     pub database: PathBuf,
-    /// How to connect to other members.
     pub dialing: Dialing,
-    /// `None` if the member runs no health checks of services.
-    pub service_checks: Option<config::ChecksConfig>,
+    pub service_checks: Option<ChecksConfig>,
 }
 
 impl Settings {
@@ -145,13 +292,6 @@ impl Settings {
         }
     }
 
-    /// Whether a request of this cost fits into the quota. Free pages count only if the disk is nearly full.
-    pub fn fits_quota(&self, keys: &mvcc::Image, cost_bytes: u64) -> bool {
-        let fits = |bytes: u64| self.quota.fits(bytes, cost_bytes);
-        let needed_bytes = || keys.needed_size() + keys.unwritten_data_bytes();
-        fits(keys.expected_size()) || (fits(needed_bytes()) && self.has_room_for_spare_pages())
-    }
-
     /// Whether the disk can afford a file beyond the quota, for pages that no current data needs.
     fn has_room_for_spare_pages(&self) -> bool {
         const FREE_BYTES_MIN: u64 = 256 << 20;
@@ -159,21 +299,18 @@ impl Settings {
     }
 }
 
-/// What the applier and the driver have published last.
-pub struct Published {
+/// Where the applier and the driver publish.
+pub(crate) struct Published {
     pub reader: StateReader,
     pub status: Arc<SharedStatus>,
-    /// The current leader; 0 if there is none.
     pub leader: watch::Receiver<u64>,
 }
 
 /// What is needed to identify callers.
-pub struct Authentication {
-    /// Verifies tokens, and knows whether authentication is on.
+pub(crate) struct Authentication {
     pub guard: Arc<Guard>,
     pub passwords: Arc<Passwords>,
-    /// `--enable-auth` is set.
-    pub is_enabled_by_member: bool,
+    is_enabled_by_member: bool,
     is_wanted: bool,
 }
 
@@ -187,17 +324,11 @@ impl Authentication {
             is_wanted: config.automation.wants_auth,
         })
     }
-
-    /// Whether `--enable-auth` or a lone `ETCD_ENABLE_AUTH` asks for authentication, and it is still off.
-    pub fn is_awaited(&self) -> bool {
-        self.is_wanted && !self.guard.is_enabled()
-    }
 }
 
 /// How callers share the member (`docs/overload.md`).
-pub struct Sharing {
+pub(crate) struct Sharing {
     pub overload: Overload,
-    /// The limits that are set at run time.
     pub rules: Arc<SharedRules>,
     pub accounting: Accounting,
 }
@@ -220,7 +351,7 @@ impl Sharing {
 /// The way of calls to other members.
 pub struct Forwarding {
     /// One for all threads, so that the connections to a member don't multiply with them.
-    pub client: PeerClient,
+    client: PeerClient,
     /// The leader that the last forwarded call could not reach; 0 if it could.
     pub unreachable_leader: AtomicU64,
     /// The position among the leader's URLs of the one that has answered last.

@@ -32,19 +32,19 @@ pub fn load_events(shared: &MemberContext, load: EventsLoad, account: &Account) 
     if memory.try_set_ahead(load.bytes()) {
         // If this fails, the stream of the watcher reports that.
         let work = move || drop(load.run(|bytes| Arc::new(memory).attach(bytes)));
-        tokio::spawn(shared.sharing.overload.readers.run(&account.caller(), work));
+        tokio::spawn(shared.overload().readers.run(&account.caller(), work));
     }
 }
 
 async fn job(handle: MemberHandle) -> Result<(), Failure> {
-    let pauses = handle.shared.settings.gates.enabled(Gate::StopGRPCServiceOnDefrag);
-    let _running = handle.shared.gauges.defragmenting();
+    let pauses = handle.gates().enabled(Gate::StopGRPCServiceOnDefrag);
+    let _running = handle.gauges().defragmenting();
     lines::defragment(false);
     if pauses {
         lines::grpc_status("", "NOT_SERVING", "defrag is active");
     }
     let outcome = match shrink(&handle).await {
-        Ok(()) => delete_precautions(&handle.shared).await,
+        Ok(()) => delete_precautions(&handle).await,
         failed => failed,
     };
     match &outcome {
@@ -58,13 +58,13 @@ async fn job(handle: MemberHandle) -> Result<(), Failure> {
 }
 
 async fn shrink(handle: &MemberHandle) -> Result<(), Failure> {
-    let (shared, size) = (&handle.shared, || DatabaseSize::of(handle.view().kv()));
+    let size = || DatabaseSize::of(handle.view().kv());
     let (began, before, ticket) = (Instant::now(), size(), handle.next_ticket());
-    lines::defragmenting(&shared.settings.database, before);
+    lines::defragmenting(&handle.settings.database, before);
     match handle.ask_applier(ticket, ApplierMessage::Defragment(ticket)).await? {
         Reply::Applied(Ok(_)) => {
-            shared.metrics.backend_defrag.observe(began.elapsed());
-            lines::defragmented(&shared.settings.database, before, size(), began.elapsed());
+            handle.metrics().backend_defrag.observe(began.elapsed());
+            lines::defragmented(&handle.settings.database, before, size(), began.elapsed());
             Ok(())
         }
         Reply::Applied(Err(error)) => Err(error.into()),
@@ -78,7 +78,7 @@ async fn delete_precautions(shared: &MemberContext) -> Result<(), Failure> {
     // Only the applier replaces the database. So in one call, it can't list a copy that is newer than its answer.
     let call = shared.call_applier(|applier| (applier.precautions(), applier.is_verified_and_undamaged()));
     let (copies, is_verified) = call.await.ok_or(ClientError::Stopped)?;
-    let is_sound = is_verified && !shared.gauges.is_data_unfit() && !shared.gauges.differs(shared.identity.member_id);
+    let is_sound = is_verified && !shared.gauges().is_data_unfit() && !shared.gauges().differs(shared.member_id());
     for copy in copies {
         let path = copy.path.display().to_string();
         if !is_sound {

@@ -9,7 +9,6 @@ use super::outbox::Outbox;
 use super::replies::Reply;
 use super::watch::hub::WatchHub;
 use super::watch::key_watchers::KeyWatchers;
-use ::peer::PeerClient;
 use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
 use config::Gate;
@@ -23,6 +22,7 @@ use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestH
 use proto::raftpb::Snapshot;
 use state::command::Caller;
 use state::{EntryRequest, LocalReader, StateView};
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::metrics::Op;
@@ -32,21 +32,28 @@ use tokio::task::AbortHandle;
 /// Election timeouts without a leader after which streams that require one are cancelled.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
-/// The member as one client thread uses it.
+/// The member as one client thread uses it. It dereferences to the [`MemberContext`] that all threads share.
 #[derive(Clone)]
 pub struct MemberHandle {
-    pub shared: Arc<MemberContext>,
-    /// The number of its thread.
-    pub number: usize,
+    shared: Arc<MemberContext>,
+    number: usize,
     outbox: Arc<Outbox>,
     reader: Arc<LocalReader>,
-    pub active_calls: ActiveCalls,
-    /// The large responses of this thread take turns to send a piece.
-    pub piece_turns: FairSemaphore,
-    pub cleanups: Cleanups,
-    pub key_watchers: KeyWatchers,
-    pub watch_hub: WatchHub,
+    active_calls: ActiveCalls,
+    piece_turns: FairSemaphore,
+    cleanups: Cleanups,
+    key_watchers: KeyWatchers,
+    watch_hub: WatchHub,
     stop: watch::Receiver<bool>,
+}
+
+impl Deref for MemberHandle {
+    type Target = MemberContext;
+
+    #[inline]
+    fn deref(&self) -> &MemberContext {
+        &self.shared
+    }
 }
 
 impl MemberHandle {
@@ -60,7 +67,7 @@ impl MemberHandle {
         let active_calls = ActiveCalls::default();
         MemberHandle {
             outbox: Outbox::new(shared.clone(), number, active_calls.clone()),
-            reader: Arc::new(shared.published.reader.local()),
+            reader: Arc::new(shared.reader().local()),
             shared,
             number,
             active_calls,
@@ -72,15 +79,41 @@ impl MemberHandle {
         }
     }
 
+    /// For work that moves to another thread.
+    pub fn shared(&self) -> &Arc<MemberContext> {
+        &self.shared
+    }
+
+    /// The number of its thread.
+    pub fn number(&self) -> usize {
+        self.number
+    }
+
+    pub fn active_calls(&self) -> &ActiveCalls {
+        &self.active_calls
+    }
+
+    /// The large responses of this thread take turns to send a piece.
+    pub fn piece_turns(&self) -> &FairSemaphore {
+        &self.piece_turns
+    }
+
+    pub fn cleanups(&self) -> &Cleanups {
+        &self.cleanups
+    }
+
+    pub fn key_watchers(&self) -> &KeyWatchers {
+        &self.key_watchers
+    }
+
+    pub fn watch_hub(&self) -> &WatchHub {
+        &self.watch_hub
+    }
+
     /// The header field of a response that contains no keys.
     pub fn latest_header(&self) -> Option<ResponseHeader> {
         let view = self.view();
         Some(self.header(&view, view.kv().revision()))
-    }
-
-    /// Sends requests to other members.
-    pub fn peer_client(&self) -> &PeerClient {
-        &self.shared.forwarding.client
     }
 
     /// Resolves when the process is asked to end. Streams must end then.
@@ -90,8 +123,8 @@ impl MemberHandle {
 
     /// Resolves once no leader has been known for the time after which streams that require a leader are cancelled.
     pub async fn leaderless(&self) {
-        let mut leader = self.shared.published.leader.clone();
-        let timeout = self.shared.settings.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
+        let mut leader = self.leader_changes();
+        let timeout = self.limits().election_timeout * LEADERLESS_TIMEOUTS_MAX;
         // This fails if the driver has ended; then the end of the process cancels the streams.
         while leader.wait_for(|leader| *leader == 0).await.is_ok() {
             if tokio::time::timeout(timeout, leader.wait_for(|leader| *leader != 0)).await.is_err() {
@@ -103,9 +136,9 @@ impl MemberHandle {
 
     /// Resolves when there is a leader, or when the last one has been gone for an election timeout.
     pub async fn election_ended(&self) {
-        let (status, mut leader) = (&self.shared.published.status, self.shared.published.leader.clone());
+        let (status, mut leader) = (self.status(), self.leader_changes());
         let Some(lost_at) = status.leader_lost_at() else { return };
-        let end = lost_at + self.shared.settings.limits.election_timeout;
+        let end = lost_at + self.limits().election_timeout;
         // The status changes before the channel does.
         drop(tokio::time::timeout_at(end.into(), leader.wait_for(|_| status.has_leader())).await);
     }
@@ -145,7 +178,7 @@ impl MemberHandle {
         let attempt = || self.ask(ticket, Event::Propose(Proposal { ticket, data: data.clone(), kind }));
         let mut reply = attempt().await?;
         while matches!(reply, Reply::Node(NodeResponse::Lost)) {
-            let deadline = began + self.shared.settings.limits.request_timeout;
+            let deadline = began + self.limits().request_timeout;
             if crate::caller_gone::has_caller_gone() || Instant::now() >= deadline {
                 return Err(ClientError::TimeoutDueToLeaderFail);
             }
@@ -172,12 +205,12 @@ impl MemberHandle {
         let began = Instant::now();
         let ticket = self.next_ticket();
         let data = encode(ticket, caller, fill);
-        if data.len() > self.shared.settings.limits.request_bytes_max {
-            self.shared.metrics.requests.observe(op, true, began.elapsed());
+        if data.len() > self.limits().request_bytes_max {
+            self.metrics().requests.observe(op, true, began.elapsed());
             return Err(ClientError::RequestTooLarge.into());
         }
         let kind = match op {
-            Op::LeaseRevoke if self.shared.settings.gates.enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
+            Op::LeaseRevoke if self.gates().enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
             _ => ProposalKind::Client,
         };
         let outcome = match self.propose(ticket, &data, kind, began).await {
@@ -188,9 +221,9 @@ impl MemberHandle {
         };
         let took = began.elapsed();
         if let Some(success) = label_of(&outcome) {
-            self.shared.metrics.requests.observe(op, success, took);
+            self.metrics().requests.observe(op, success, took);
         }
-        if let Some(slow) = self.shared.settings.limits.slow(took, Duration::ZERO)
+        if let Some(slow) = self.limits().slow(took, Duration::ZERO)
             && let Ok((outcome, data)) = &outcome
         {
             slow.log_change(data, outcome.outline());
@@ -202,10 +235,10 @@ impl MemberHandle {
     /// alarm and fails only once that is applied, so that its client finds the alarm.
     pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
         let view = self.view();
-        if self.shared.settings.fits_quota(view.kv(), cost_bytes) {
+        if self.fits_quota(view.kv(), cost_bytes) {
             return Ok(());
         }
-        let member_id = self.shared.identity.member_id;
+        let member_id = self.member_id();
         let raised = view.alarms().of_type(AlarmType::Nospace as i32).iter().any(|alarm| alarm.member_id == member_id);
         drop(view);
         if !raised {
@@ -222,9 +255,9 @@ impl MemberHandle {
 
     /// Sends an item to the applier and waits for the reply to `ticket`.
     pub async fn ask_applier(&self, ticket: Ticket, item: impl Into<ApplierItem>) -> Result<Reply, ClientError> {
-        let waiting = self.shared.queues.pending_replies.wait(self.number, ticket);
-        self.shared.queues.applier.push(item.into()).map_err(|_| ClientError::Stopped)?;
-        self.shared.queues.applier.wake();
+        let waiting = self.queues.pending_replies.wait(self.number, ticket);
+        self.queues.applier.push(item.into()).map_err(|_| ClientError::Stopped)?;
+        self.queues.applier.wake();
         waiting.await.ok_or(ClientError::Stopped)
     }
 
@@ -259,7 +292,7 @@ impl MemberHandle {
 
     /// Fails if this member must not answer such a request for the cluster.
     pub(crate) fn check_request(&self, kind: RequestKind) -> Result<(), ClientError> {
-        let gauges = &self.shared.gauges;
+        let gauges = self.gauges();
         integrity::check_request(kind, gauges.is_data_overruled())?;
         // Its writes would be discarded when it joins the right cluster, whose writes it lacks.
         integrity::check_request(kind, gauges.is_outnumbered()).map_err(|_| ClientError::OtherCluster)
@@ -279,8 +312,8 @@ impl MemberHandle {
     /// The header of a response from this view.
     pub fn header(&self, view: &StateView, revision: i64) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: self.shared.identity.cluster_id,
-            member_id: self.shared.identity.member_id,
+            cluster_id: self.cluster_id(),
+            member_id: self.member_id(),
             revision,
             raft_term: view.applied_entry().term,
         }
@@ -289,8 +322,8 @@ impl MemberHandle {
     /// Sets the member's identity in a header that apply has made.
     pub fn fill_header_ids(&self, header: &mut Option<ResponseHeader>) {
         if let Some(header) = header {
-            header.cluster_id = self.shared.identity.cluster_id;
-            header.member_id = self.shared.identity.member_id;
+            header.cluster_id = self.cluster_id();
+            header.member_id = self.member_id();
         }
     }
 }

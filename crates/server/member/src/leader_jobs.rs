@@ -19,10 +19,10 @@ pub trait LeaderJob: Send + 'static {
 
 /// Runs a job whenever this member leads, until the future is dropped.
 pub async fn run(mut job: impl LeaderJob, handle: MemberHandle) {
-    let mut leader = handle.shared.published.leader.clone();
+    let mut leader = handle.leader_changes();
     loop {
         tokio::time::sleep(job.interval()).await;
-        while_leading(handle.shared.identity.member_id, &mut leader, job.step(&handle)).await;
+        while_leading(handle.member_id(), &mut leader, job.step(&handle)).await;
     }
 }
 

@@ -84,7 +84,7 @@ impl Outbox {
         let _ended = self.shared.queues.inbox.submit_requests(events, self.active_calls.is_single_call());
         let Some((waiting, began)) = read_index else { return };
         let outcome = outcome(waiting.await).map(drop);
-        if let Some(slow) = self.shared.settings.limits.slow(began.elapsed(), Duration::ZERO) {
+        if let Some(slow) = self.shared.limits().slow(began.elapsed(), Duration::ZERO) {
             slow.log_read_round();
         }
         for sender in reads {

@@ -99,7 +99,7 @@ struct End {
 
 impl Drop for End {
     fn drop(&mut self) {
-        let applier = &self.handle.shared.queues.applier;
+        let applier = &self.handle.queues.applier;
         // If the applier has ended, so have its watchers.
         if applier.push(ApplierItem::V2(WatchCommand::Unwatch(self.ticket))).is_ok() {
             applier.wake();

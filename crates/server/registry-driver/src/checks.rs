@@ -64,13 +64,13 @@ impl Checks {
     ) -> (Checks, PeerRequests) {
         let (sender, requests) = mpsc::channel(PEER_REQUESTS_MAX);
         let checks = Checks {
-            checker: Checker::new(handle.shared.identity.member_id, unix_millis()),
+            checker: Checker::new(handle.member_id(), unix_millis()),
             handle: handle.clone(),
             prober,
             calls: JoinSet::new(),
             calls_max,
             calling,
-            peers: PeerClient::new(handle.shared.settings.dialing.clone()),
+            peers: PeerClient::new(handle.dialing().clone()),
             requests,
             exchanges: JoinSet::new(),
             asked: BTreeSet::new(),
@@ -95,7 +95,7 @@ impl Checks {
             }
             tokio::select! {
                 Some((call, outcome)) = next(&mut self.calls) => {
-                    let metrics = &self.handle.shared.metrics;
+                    let metrics = self.handle.metrics();
                     metrics.service_checks.inc();
                     metrics.service_checks_failed.add(u64::from(!outcome.is_passing));
                     self.checker.finish(call, outcome);
@@ -114,11 +114,11 @@ impl Checks {
     }
 
     pub fn tick(&mut self, view: &StateView, catalog: &Catalog) {
-        let (shared, now) = (&self.handle.shared, Instant::now());
-        if *shared.published.leader.borrow() != 0 {
+        let (handle, now) = (&self.handle, Instant::now());
+        if handle.leader_id() != 0 {
             self.leader_seen = Some(now);
         }
-        let election_timeout = shared.settings.limits.election_timeout;
+        let election_timeout = handle.limits().election_timeout;
         let can_write = self.leader_seen.is_some_and(|seen| now - seen < election_timeout * LEADERLESS_TIMEOUTS_MAX);
         let voters: Vec<u64> = view.members().voters().map(|member| member.id).collect();
         self.checker.set_members(&voters, can_write);
@@ -126,8 +126,8 @@ impl Checks {
         self.checker.pause_removal((self.is_paused)() || !view.alarms().all().is_empty());
         self.checker.advance(unix_millis(), catalog);
         self.asked_last.retain(|_, last| now - *last < Duration::from_millis(EXCHANGE_INTERVAL_MS));
-        let is_voter = voters.contains(&shared.identity.member_id);
-        for member in view.members().voters().filter(|member| is_voter && member.id != shared.identity.member_id) {
+        let is_voter = voters.contains(&handle.member_id());
+        for member in view.members().voters().filter(|member| is_voter && member.id != handle.member_id()) {
             if !self.asked_last.contains_key(&member.id) && self.asked.insert(member.id) {
                 self.asked_last.insert(member.id, now);
                 let (id, urls, peers) = (member.id, member.to_proto().peer_urls, self.peers.clone());

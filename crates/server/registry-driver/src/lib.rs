@@ -74,7 +74,7 @@ impl Services {
         }
         let zones = match (self.dns.as_ref().map(dns::Sockets::try_clone).transpose()?, self.config.dns.clone()) {
             (Some(sockets), Some(config)) => {
-                let zones = Arc::new(dns::SharedZones::new(config.options, handle.shared.metrics.clone()));
+                let zones = Arc::new(dns::SharedZones::new(config.options, handle.metrics().clone()));
                 spawn("dns", handle.clone(), sockets.serve(zones.clone(), self.sockets_max))?;
                 Some(zones)
             }

@@ -96,7 +96,7 @@ impl Worker {
         let (view, readers) = (self.handle.view(), &mut self.readers);
         self.follower.advance(view.kv(), &mut |key, pair| readers.apply(&view, key, pair))?;
         // A new member has caught up when it finds itself started. Until then it would deny names that exist.
-        if !view.members().get(self.handle.shared.identity.member_id).is_some_and(|own| own.is_started()) {
+        if !view.members().get(self.handle.member_id()).is_some_and(|own| own.is_started()) {
             return Ok(());
         }
         readers.zones.iter().for_each(|zones| zones.publish(view.revision()));

@@ -33,10 +33,10 @@ impl Writer {
 
     /// During the alarm NOSPACE, only deletions may follow.
     pub fn is_ready(&self, view: &StateView) -> bool {
-        let shared = &self.handle.shared;
+        let handle = &self.handle;
         self.batch.as_ref().is_none_or(JoinHandle::is_finished)
-            && *shared.published.leader.borrow() != 0
-            && !view.members().is_learner(shared.identity.member_id)
+            && handle.leader_id() != 0
+            && !view.members().is_learner(handle.member_id())
             && view.alarms().all().iter().all(|alarm| alarm.alarm() == AlarmType::Nospace)
     }
 
@@ -44,7 +44,7 @@ impl Writer {
         if batch.is_empty() {
             return;
         }
-        let (handle, mut leader) = (self.handle.clone(), self.handle.shared.published.leader.clone());
+        let (handle, mut leader) = (self.handle.clone(), self.handle.leader_changes());
         let first_leader = *leader.borrow();
         self.batch = Some(tokio::spawn(async move {
             tokio::select! {

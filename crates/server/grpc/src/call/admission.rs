@@ -35,7 +35,7 @@ pub fn admit_headers(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), t
 
 /// Whether the call requires a leader, and none is known.
 pub fn lacks_leader(handle: &MemberHandle, headers: &HeaderMap) -> bool {
-    !handle.shared.published.status.has_leader() && is_leader_wanted(headers.get(&HAS_LEADER))
+    !handle.status().has_leader() && is_leader_wanted(headers.get(&HAS_LEADER))
 }
 
 /// Fails if this member is a learner and learners do not serve this call. A range must also pass
@@ -57,17 +57,13 @@ pub fn admit_linearizable(handle: &MemberHandle, headers: &HeaderMap) -> Result<
 /// The membership decides, as in every other check. Raft's view lags a little behind it after a promotion, but is
 /// cheaper to read, and settles the question for voters.
 pub fn is_learner(handle: &MemberHandle) -> bool {
-    handle.shared.published.status.is_learner() && handle.view().members().is_learner(handle.shared.identity.member_id)
+    handle.status().is_learner() && handle.view().members().is_learner(handle.member_id())
 }
 
 /// etcd up to 3.5 refuses with `Unavailable` instead.
 fn not_for_learners(handle: &MemberHandle) -> tonic::Status {
     let refusal = ClientError::NotSupportedForLearner;
-    if handle.shared.identity.version < Version::V3_6 {
-        tonic::Status::unavailable(refusal.text())
-    } else {
-        status(refusal)
-    }
+    if handle.version() < Version::V3_6 { tonic::Status::unavailable(refusal.text()) } else { status(refusal) }
 }
 
 /// The version that the client names, if it is valid UTF-8.

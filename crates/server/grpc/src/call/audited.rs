@@ -33,7 +33,7 @@ impl RequestTap {
     /// `None` if the call is not observed, or streams its requests (see [`StreamTap`]).
     pub fn of(call: &Call) -> Option<Box<RequestTap>> {
         let observed = call.observed().filter(|_| call.method().flow() != Flow::BidiStream)?.clone();
-        let bytes_max = call.context().recorder.as_ref()?.handle.shared.settings.limits.receive_bytes_max();
+        let bytes_max = call.context().recorder.as_ref()?.handle.limits().receive_bytes_max();
         Some(Box::new(RequestTap { observed, rpc: Rpc::of(call.method()), bytes_max, begun: Vec::new() }))
     }
 

@@ -47,7 +47,7 @@ impl<M: Message + Default + 'static> Requests<M> {
         self.messages.next().await.map_err(|status| {
             // A client that cancels its stream is not a failure.
             if status.code() != Code::Cancelled {
-                self.handle.shared.metrics.stream_failures.count(self.api, Direction::Receive);
+                self.handle.metrics().stream_failures.count(self.api, Direction::Receive);
             }
             grpc_go::translate_stream(status)
         })
@@ -64,7 +64,7 @@ pub fn serve<M: Message + Default + 'static, T: 'static>(
     write: impl FnMut(T, &mut Vec<u8>) -> Option<Rest> + Send + 'static,
 ) -> ResponseFuture {
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
-    let messages = Messages::new(body, handle.shared.settings.limits.receive_bytes_max());
+    let messages = Messages::new(body, handle.limits().receive_bytes_max());
     let requests = Requests { messages, handle: handle.clone(), api, tap: StreamTap::of(&call) };
     let outcome = open(handle, Request::from_parts(MetadataMap::from_headers(headers), extensions, requests));
     Box::pin(ready(Ok(respond(outcome, write, call))))
@@ -97,7 +97,7 @@ impl Termination {
     /// client can switch to another.
     pub fn or_when_left_behind(self, handle: &Arc<MemberHandle>, metadata: &MetadataMap) -> Termination {
         if wants_leader(metadata) {
-            let status = handle.shared.published.status.clone();
+            let status = handle.status().clone();
             self.0.push(Box::pin(async move {
                 status.left_behind().await;
                 ClientError::NoLeader

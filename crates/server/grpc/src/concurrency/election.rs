@@ -104,16 +104,16 @@ impl ElectionService {
         let termination = Termination::of(&Arc::new(self.handle.clone()), request.metadata());
         let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         let prefix = queue::prefix(&request.into_inner().name);
-        let mut counted = self.handle.shared.sharing.overload.watchers_of(&origin.caller(), &origin.peer.account);
+        let mut counted = self.handle.overload().watchers_of(&origin.caller(), &origin.peer.account);
         origin.admit_watcher(&mut counted, prefix.len() + KeyWatcher::BYTES_MAX)?;
         let observer = Observer {
             _counted: counted,
-            watcher: self.handle.key_watchers.watch_prefix(prefix.clone()),
+            watcher: self.handle.key_watchers().watch_prefix(prefix.clone()),
             handle: self.handle.clone(),
             credentials,
             prefix,
             leader: None,
-            epoch: self.handle.shared.auth.guard.epoch(),
+            epoch: self.handle.guard().epoch(),
         };
         let leaders = futures_util::stream::unfold(Some((observer, termination)), |observing| async move {
             let (mut observer, mut termination) = observing?;
@@ -155,7 +155,7 @@ impl Observer {
     async fn next(&mut self) -> Result<LeaderResponse, Failure> {
         loop {
             if self.leader.is_none() {
-                self.epoch = self.handle.shared.auth.guard.epoch();
+                self.epoch = self.handle.guard().epoch();
                 let found = queue::oldest(&self.handle, &self.credentials, &self.prefix).await?;
                 if let Some(kv) = found.first {
                     self.remember(&kv);
@@ -186,7 +186,7 @@ impl Observer {
         // A revision that can't be read is compacted; any other cause shows in the next read.
         let found = on_reader_thread(move || view.kv().get_kv(&leader.key, revision)).await?.ok().flatten();
         // The permission to read may be gone. Reading the leader again checks it.
-        let may_read = self.epoch == self.handle.shared.auth.guard.epoch();
+        let may_read = self.epoch == self.handle.guard().epoch();
         let Some(kv) = found.filter(|kv| may_read && kv.create_revision == leader.create_revision) else {
             self.leader = None;
             return Ok(None);

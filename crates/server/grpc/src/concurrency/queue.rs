@@ -74,7 +74,7 @@ fn queue_key(name: &Bytes, lease: i64) -> Bytes {
 
 pub fn new_lease_id(handle: &MemberHandle) -> i64 {
     // Lease IDs are positive, so the sign bit is cleared.
-    (handle.shared.next_id() & (u64::MAX >> 1)) as i64
+    (handle.next_id() & (u64::MAX >> 1)) as i64
 }
 
 async fn grant(origin: Origin<'_>, id: i64) -> Result<(), Failure> {
@@ -130,7 +130,7 @@ pub async fn enqueue(
 /// may be about to delete it. Rewriting the key prevents that. Returns whether the key still exists.
 pub async fn claim(origin: Origin<'_>, position: &QueuePosition) -> Result<bool, Failure> {
     let is_safe = position.existing.as_ref().is_none_or(|found| found.mod_revision != found.create_revision);
-    if is_safe || origin.handle.shared.granted_locks.contains(position.revision) {
+    if is_safe || origin.handle.granted_locks().contains(position.revision) {
         return Ok(true);
     }
     let put = PutRequest { key: position.key.clone(), ignore_value: true, ignore_lease: true, ..Default::default() };
@@ -169,7 +169,7 @@ pub async fn wait_for_turn(
 }
 
 async fn wait_until_gone(handle: &MemberHandle, older: &KeyValue) {
-    let mut watcher = handle.key_watchers.watch_key(older.key.clone());
+    let mut watcher = handle.key_watchers().watch_key(older.key.clone());
     while handle.view().kv().key_meta(&older.key).is_some_and(|now| now.create_revision == older.create_revision) {
         watcher.next().await;
     }
@@ -204,7 +204,7 @@ async fn read_local(
 ) -> Result<Found, Failure> {
     let view = handle.view();
     let request = request.clone();
-    let release = handle.shared.identity.version;
+    let release = handle.version();
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let header = Some(handle.header(&view, view.kv().revision()));
     // Finding the oldest key reads the whole queue, which may be long.
@@ -220,8 +220,8 @@ pub(super) fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec
 /// Fails if a transaction must be refused. The quota is checked only here, not again when the entry is applied.
 async fn check(handle: &MemberHandle, request: &TxnRequest) -> Result<(), Failure> {
     handle.check_quota(quota::txn_cost(request)).await?;
-    checks::txn(request, handle.shared.settings.limits.txn_ops_max)?;
-    if request.encoded_len() > handle.shared.settings.limits.request_bytes_max {
+    checks::txn(request, handle.limits().txn_ops_max)?;
+    if request.encoded_len() > handle.limits().request_bytes_max {
         return Err(ClientError::RequestTooLarge.into());
     }
     Ok(())

@@ -68,7 +68,7 @@ impl ReleaseGuard {
     /// The call has succeeded: releases nothing.
     pub fn keep(mut self) {
         if let Some(Acquired::Created(_, revision)) = self.acquired.take() {
-            self.handle.shared.granted_locks.add(revision);
+            self.handle.granted_locks().add(revision);
         }
     }
 }
@@ -96,7 +96,7 @@ impl Acquired {
         };
         let delete = vec![Request::RequestDeleteRange(DeleteRangeRequest { key: key.clone(), ..Default::default() })];
         // Only members of this release rewrite an existing key before they grant the lock.
-        let request = if is_creator && handle.shared.published.status.get().are_peers_current {
+        let request = if is_creator && handle.status().get().are_peers_current {
             queue::if_then_else(equals(key, TargetUnion::ModRevision(revision)), delete, vec![])
         } else {
             let is_first = Compare {
@@ -117,7 +117,7 @@ impl Drop for ReleaseGuard {
         let Some(acquired) = self.acquired.take() else { return };
         self.caller_gone.note();
         let (handle, credentials, prefix) = (self.handle.clone(), self.credentials.clone(), self.prefix.clone());
-        self.handle.cleanups.spawn(async move {
+        self.handle.cleanups().spawn(async move {
             if let Err(failure) = acquired.release(&handle, &credentials, &prefix).await {
                 logging::warn(
                     "failed to leave a queue; the key is deleted when its lease expires",

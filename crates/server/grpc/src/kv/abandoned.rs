@@ -53,17 +53,17 @@ impl RangeInProgress<'_> {
 
 impl Drop for RangeInProgress<'_> {
     fn drop(&mut self) {
-        let (took, shared) = (self.began.elapsed(), &self.handle.shared);
-        shared.metrics.requests.observe(Op::Range, false, took);
+        let (took, handle) = (self.began.elapsed(), &self.handle);
+        handle.metrics().requests.observe(Op::Range, false, took);
         let took = took.saturating_sub(self.waits.total());
-        if took <= shared.settings.limits.slow_apply {
+        if took <= handle.limits().slow_apply {
             return;
         }
-        shared.metrics.slow_apply.inc();
+        handle.metrics().slow_apply.inc();
         let is_late = self.call.deadline().is_some_and(|deadline| tokio::time::Instant::now() >= deadline);
         lines::apply_took_too_long(&SlowApply {
             took,
-            expected: shared.settings.limits.slow_apply,
+            expected: handle.limits().slow_apply,
             prefix: "read-only range ",
             request: &request_text::range(self.request),
             response: "",

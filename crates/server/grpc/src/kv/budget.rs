@@ -20,7 +20,7 @@ const SHORT_SCAN_BYTES_MAX: usize = 8 << 20;
 impl Origin<'_> {
     /// Waits or refuses if the budget is used up.
     pub async fn reserve(self, bytes: usize) -> Result<Charge, Failure> {
-        let (overload, account) = (&self.handle.shared.sharing.overload, &self.peer.account);
+        let (overload, account) = (self.handle.overload(), &self.peer.account);
         match account.try_reserve(bytes) {
             Some(charge) => Ok(charge),
             None if overload.action == OverloadAction::Refuse => Err(self.refuse(Cause::Memory)),

@@ -103,7 +103,7 @@ impl KvService {
             steps.read_index_wait = steps.began.elapsed().saturating_sub(steps.waits.total());
         }
         steps.success_label = Some(true);
-        let release = self.handle.shared.identity.version;
+        let release = self.handle.version();
         credentials.read_txn(&self.handle, &view, request).await?;
         steps.success_label = Some(false);
         let outcome = if is_small(request) {
@@ -111,7 +111,7 @@ impl KvService {
         } else {
             let mut visited = 0;
             KvRequest::Txn(request).for_each_range(&mut |key, end| visited += view.kv().count(key, end) as usize);
-            let overload = &self.handle.shared.sharing.overload;
+            let overload = self.handle.overload();
             let threads =
                 if budget::is_long_scan(view.kv(), visited, true) { &overload.scanners } else { &overload.readers };
             let view = view.clone();
@@ -127,7 +127,7 @@ impl KvService {
         };
         let mut response = outcome??;
         let ApplyResponse::Txn(txn) = response.outline_mut() else { return Err(Failure::wrong_reply()) };
-        self.handle.shared.metrics.ranges_run.add(Operations::of(txn).ranges);
+        self.handle.metrics().ranges_run.add(Operations::of(txn).ranges);
         txn.header = txn.header.map(|header| self.handle.header(&view, header.revision));
         steps.success_label = Some(true);
         Ok(response)
@@ -140,19 +140,19 @@ impl KvService {
         outcome: &Result<ApplyResponse, Failure>,
         caller: impl FnOnce() -> Caller,
     ) {
-        let shared = &self.handle.shared;
+        let handle = &self.handle;
         let took = steps.began.elapsed();
         if let Some(success) = steps.success_label {
-            shared.metrics.requests.observe(Op::ReadonlyTxn, success, took);
+            handle.metrics().requests.observe(Op::ReadonlyTxn, success, took);
         }
         let took = took.saturating_sub(steps.waits.total());
-        let Some(slow) = shared.settings.limits.slow(took, steps.read_index_wait) else { return };
-        shared.metrics.slow_apply.inc();
+        let Some(slow) = handle.limits().slow(took, steps.read_index_wait) else { return };
+        handle.metrics().slow_apply.inc();
         let error = outcome.as_ref().err().map(ToString::to_string);
         let response = outcome.as_ref().map(request_text::of_read_txn).unwrap_or_default();
         lines::apply_took_too_long(&SlowApply {
             took,
-            expected: shared.settings.limits.slow_apply,
+            expected: handle.limits().slow_apply,
             prefix: "read-only txn ",
             request: &request_text::txn(request),
             response: &response,
@@ -238,7 +238,7 @@ impl KvService {
             if !changes_only_settings(&self.handle, &request) {
                 self.handle.check_quota(quota::txn_cost(&request)).await?;
             }
-            checks::txn(&request, self.handle.shared.settings.limits.txn_ops_max).map_err(status)?;
+            checks::txn(&request, self.handle.limits().txn_ops_max).map_err(status)?;
             if !checks::is_read_only(&request) {
                 return Ok(self.write_txn(&credentials, request, &peer).await?);
             }
@@ -262,7 +262,7 @@ impl KvService {
             || Caller { name: credentials.caller_id(&self.handle, peer.remote).to_string(), remote: peer.remote };
         self.observe_read_txn(&steps, &request, &outcome, caller);
         let outcome = outcome?;
-        let details = self.handle.shared.settings.limits.is_logged(began.elapsed()).then(|| Details {
+        let details = self.handle.limits().is_logged(began.elapsed()).then(|| Details {
             request_count: if let ApplyResponse::Txn(txn) = outcome.outline() { txn.responses.len() as i64 } else { 0 },
             request_size: request.encoded_len() as i64,
             response_count: 0,

@@ -61,10 +61,8 @@ pub fn serve(
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     Box::pin(async move {
         let credentials = Credentials::shown(&headers, &extensions);
-        let request = framing::read(body, handle.shared.settings.limits.receive_bytes_max())
-            .message()
-            .await
-            .map_err(grpc_go::translate_status);
+        let request =
+            framing::read(body, handle.limits().receive_bytes_max()).message().await.map_err(grpc_go::translate_status);
         let checked = request.and_then(|request| {
             admit_headers(&handle, &headers)?;
             checks::range_stream(&request).map_err(status)?;
@@ -108,7 +106,7 @@ async fn open(
 fn chunk_bytes(handle: &MemberHandle, request: &RangeRequest) -> usize {
     let view = handle.view();
     let keys = budget::keys_returned(view.kv(), &request.into());
-    budget::average_record_bytes(view.kv()).saturating_mul(keys).min(handle.shared.settings.limits.request_bytes_max)
+    budget::average_record_bytes(view.kv()).saturating_mul(keys).min(handle.limits().request_bytes_max)
 }
 
 /// What a stream holds from its start to its end.
@@ -185,8 +183,8 @@ fn chunks(
     request: RangeRequest,
     admission: Admission,
 ) -> impl Stream<Item = Result<Bytes, Status>> + Send {
-    handle.shared.metrics.ranges_run.inc();
-    let query = kv::query(&request, handle.shared.identity.version);
+    handle.metrics().ranges_run.inc();
+    let query = kv::query(&request, handle.version());
     let range_end = request.range_end;
     let keys_left = if query.limit > 0 { query.limit } else { i64::MAX };
     let progress = Progress {
@@ -256,14 +254,14 @@ impl Progress {
         }
         // Nobody waits for memory while holding some.
         self.prefetched = None;
-        self.handle.shared.sharing.overload.reserve(account, *needed_bytes).await
+        self.handle.overload().reserve(account, *needed_bytes).await
     }
 
     /// `None` if the chunk needs more memory than it can get now.
     async fn read(&mut self, view: StateView, mut memory: Charge) -> Result<Option<(Chunk, Charge)>, Failure> {
         let began = Instant::now();
         let keys_max = self.chunk_keys.min(self.keys_left);
-        let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
+        let bytes_max = self.handle.limits().request_bytes_max;
         let ready = match self.prefetched.as_ref().and_then(Pinned::take) {
             Some(prefetched) => Ok(prefetched),
             None => {
@@ -271,7 +269,7 @@ impl Progress {
                 Err(self.plan())
             }
         };
-        let read = self.handle.shared.sharing.overload.readers.run(&self.admission.caller, move || {
+        let read = self.handle.overload().readers.run(&self.admission.caller, move || {
             let (mut prefetched, needed_bytes) = match ready {
                 Ok(prefetched) => (prefetched, None),
                 Err(plan) => {
@@ -291,7 +289,7 @@ impl Progress {
             Ok((needed_bytes, Some((chunk, memory, size, rest))))
         });
         let read: mvcc::Result<_> = read.await?;
-        self.handle.shared.metrics.ranges.observe(Op::Range, read.is_ok(), began.elapsed());
+        self.handle.metrics().ranges.observe(Op::Range, read.is_ok(), began.elapsed());
         let (needed_bytes, read) = read?;
         self.admission.needed_bytes = needed_bytes.unwrap_or(self.admission.needed_bytes);
         let Some((chunk, memory, read, prefetched)) = read else { return Ok(None) };
@@ -299,14 +297,14 @@ impl Progress {
         match (prefetched, &self.prefetched) {
             (None, _) => self.prefetched = None,
             (Some(prefetched), Some(pinned)) => pinned.put_back(prefetched),
-            (Some(prefetched), None) => self.prefetched = Some(self.handle.shared.gauges.pins.hold_buffer(prefetched)),
+            (Some(prefetched), None) => self.prefetched = Some(self.handle.pins().hold_buffer(prefetched)),
         }
         Ok(Some((chunk, memory)))
     }
 
     /// Doubles or halves the next chunk, so that its size approaches the request size limit.
     fn adapt_chunk_size(&mut self, chunk: Size, keys_max: i64, read: Size) {
-        let target = self.handle.shared.settings.limits.request_bytes_max;
+        let target = self.handle.limits().request_bytes_max;
         if chunk.bytes > target {
             self.chunk_keys = (self.chunk_keys / 2).max(1);
         } else if chunk.bytes.saturating_mul(2) <= target && chunk.keys == keys_max {
@@ -319,9 +317,9 @@ impl Progress {
 
     /// Plans the next read: one chunk, or several if the memory budget allows.
     fn plan(&self) -> Plan {
-        let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
+        let bytes_max = self.handle.limits().request_bytes_max;
         let record_bytes = self.last_read.map_or(0, |last| last.bytes / last.keys.max(1) as usize);
-        let prefetch_bytes = self.handle.shared.sharing.overload.batch_bytes_max(record_bytes);
+        let prefetch_bytes = self.handle.overload().batch_bytes_max(record_bytes);
         let last_read = self.last_read.filter(|_| prefetch_bytes > bytes_max);
         let budget = last_read.and_then(|last| Some((last, self.admission.account.try_reserve_ahead(prefetch_bytes)?)));
         let (keys, bytes_max, budget) = match budget {

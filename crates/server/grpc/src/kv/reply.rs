@@ -92,7 +92,7 @@ impl AdmittedWrite<'_> {
             _ => return Err(Failure::wrong_reply()),
         };
         handle.fill_header_ids(header);
-        let details = handle.shared.settings.limits.is_logged(began.elapsed()).then(|| Details {
+        let details = handle.limits().is_logged(began.elapsed()).then(|| Details {
             request_count,
             request_size: request_text::request_len(&entry) as i64,
             response_count,
@@ -132,8 +132,8 @@ fn encode_deferred(
             Segment::Keys(list) => parts.push(Part::Listed(Box::new(list))),
         }
     }
-    let mut batches = Box::new(Batches::new(parts, handle.shared.clone(), origin.caller(), &peer.account));
-    if effect == Effect::None && handle.shared.sharing.overload.action == OverloadAction::Refuse {
+    let mut batches = Box::new(Batches::new(parts, handle.shared().clone(), origin.caller(), &peer.account));
+    if effect == Effect::None && handle.overload().action == OverloadAction::Refuse {
         let memory = batches.missing_memory().and_then(|bytes| peer.account.try_reserve(bytes));
         batches.set_memory(memory.ok_or_else(|| origin.refuse(Cause::Memory))?);
     }

@@ -101,34 +101,34 @@ impl<'a> Origin<'a> {
     }
 
     fn note(self, cause: Cause) {
-        self.handle.shared.sharing.overload.shortages.note(cause, self.caller().to_string());
+        self.handle.overload().shortages.note(cause, self.caller().to_string());
     }
 
     /// Counts a refusal, and returns its error.
     pub fn refuse(self, cause: Cause) -> Failure {
         self.note(cause);
-        self.handle.shared.metrics.overload_refused.inc();
+        self.handle.metrics().overload_refused.inc();
         ClientError::RequestTooManyRequests.into()
     }
 
     /// Like [`Origin::refuse`], for a caller that has reached its limit for a resource. `things` names the resource.
     pub fn refuse_more(self, things: &str, max: usize) -> Failure {
         self.note(Cause::Limit);
-        self.handle.shared.metrics.overload_refused.inc();
+        self.handle.metrics().overload_refused.inc();
         let text = format!("etcdserver: too many {things}: the limit of this caller on each member is {max}");
         Failure::Refused(Code::ResourceExhausted, text)
     }
 
     /// Fails if the caller's older connections already use up its limit.
     pub fn admit_connection(self) -> Result<(), Failure> {
-        let exceeded = self.handle.shared.sharing.rules.exceeded_connections(&self.peer.account);
+        let exceeded = self.handle.rules().exceeded_connections(&self.peer.account);
         exceeded.map_or(Ok(()), |max| Err(self.refuse_more("connections", max)))
     }
 
     /// Counts one more watcher, which holds `bytes` of memory, or refuses it.
     pub fn admit_watcher(self, watchers: &mut Watchers, bytes: usize) -> Result<(), Failure> {
         self.admit_connection()?;
-        let max = self.handle.shared.sharing.rules.count_max(watchers.caller(), |limit| limit.watchers);
+        let max = self.handle.rules().count_max(watchers.caller(), |limit| limit.watchers);
         watchers.try_add(bytes, max).map_err(|why| match why {
             TooManyWatchers::ForLimit => self.refuse_more("watchers", max),
             TooManyWatchers::ForMemory => self.refuse(Cause::Memory),
@@ -142,7 +142,7 @@ impl<'a> Origin<'a> {
 
     /// Waits until the caller's limit allows a request that touches no key of the v3 API.
     pub async fn pass_own_limit(self, cost: Cost) -> Result<Admitted, Failure> {
-        if !self.handle.shared.sharing.rules.has_limiters() {
+        if !self.handle.rules().has_limiters() {
             return Ok(Admitted(None));
         }
         Box::pin(self.pass_current_limits(None, cost)).await
@@ -150,14 +150,14 @@ impl<'a> Origin<'a> {
 
     /// Waits until the limits allow a request. `None` is a write without keys.
     pub async fn pass_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
-        if !self.handle.shared.sharing.rules.has_limiters() || request.is_some_and(is_about_limits) {
+        if !self.handle.rules().has_limiters() || request.is_some_and(is_about_limits) {
             return Ok(Admitted(None));
         }
         Box::pin(self.pass_current_limits(request, request.map_or(Cost::ONE_WRITE, KvRequest::cost))).await
     }
 
     async fn pass_current_limits(self, request: Option<KvRequest<'_>>, stated: Cost) -> Result<Admitted, Failure> {
-        let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
+        let (caller, mut changes) = (self.caller(), self.handle.rules().subscribe());
         self.admit_connection()?;
         // A request that will be denied has no effect. It must neither use up the limits on other users' keys, nor
         // learn from its own limit how many such keys exist.
@@ -213,19 +213,18 @@ impl<'a> Origin<'a> {
 
     /// Rate limits come first, so that a request that waits for one does not hold a concurrency permit.
     async fn pass(self, caller: &CallerId, charges: Vec<Charge>) -> Result<Admitted, Failure> {
-        let shared = &self.handle.shared;
+        let handle = &self.handle;
         let mut wait = None;
-        let mut begin_wait =
-            |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.sharing.overload.action) {
-                OverloadAction::Refuse => Err(self.refuse(Cause::Limit)),
-                OverloadAction::Wait => {
-                    wait.get_or_insert_with(|| {
-                        self.note(Cause::Limit);
-                        shared.sharing.overload.begin_wait(&shared.metrics.overload_limit_waits, &self.peer.account)
-                    });
-                    Ok(())
-                }
-            };
+        let mut begin_wait = |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(handle.overload().action) {
+            OverloadAction::Refuse => Err(self.refuse(Cause::Limit)),
+            OverloadAction::Wait => {
+                wait.get_or_insert_with(|| {
+                    self.note(Cause::Limit);
+                    handle.overload().begin_wait(&handle.metrics().overload_limit_waits, &self.peer.account)
+                });
+                Ok(())
+            }
+        };
         for Charge { limiter, cost, .. } in &charges {
             if !limiter.try_pass(*cost, Instant::now()) {
                 begin_wait(limiter)?;
@@ -257,12 +256,12 @@ impl<'a> Origin<'a> {
             }
         });
         let units = Cost { written_bytes, ..cost }.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
-        self.share(&self.handle.shared.sharing.overload.writes, units)
+        self.share(&self.handle.overload().writes, units)
     }
 
     /// Waits until the caller may propose a write without keys.
     pub fn share_of_one_write(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.sharing.overload.writes, 1)
+        self.share(&self.handle.overload().writes, 1)
     }
 
     /// The keys that the applier would visit now for the ranges, deletes and comparisons of a write.
@@ -279,13 +278,13 @@ impl<'a> Origin<'a> {
 
     /// Waits for the caller's turn to ask for a read index, and then until a view taken afterwards is linearizable.
     pub async fn read_index(self) -> Result<(), Failure> {
-        let _share = self.share(&self.handle.shared.sharing.overload.reads, 1).await?;
+        let _share = self.share(&self.handle.overload().reads, 1).await?;
         Ok(self.handle.read_index().await?)
     }
 
     /// `units` is the work of the request.
     async fn share(self, window: &'a Window, units: u64) -> Result<Share<'a>, Failure> {
-        let in_progress = window.enter(self.handle.number, units);
+        let in_progress = window.enter(self.handle.number(), units);
         let caller = in_progress.is_crowded.then(|| self.caller());
         let place = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
             Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units)).await?)),
@@ -298,10 +297,10 @@ impl<'a> Origin<'a> {
         if let Some(place) = window.try_place(&caller, units) {
             return Ok(place);
         }
-        let shared = &self.handle.shared;
-        let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits, &self.peer.account);
+        let handle = &self.handle;
+        let _wait = handle.overload().begin_wait(&handle.metrics().overload_share_waits, &self.peer.account);
         // Without a leader nothing moves, and the request must fail as it would have without the wait.
-        let acquiring = timeout(shared.settings.limits.request_timeout, window.place(&caller, units));
+        let acquiring = timeout(handle.limits().request_timeout, window.place(&caller, units));
         acquiring.await.map_err(|_| ClientError::Timeout.into())
     }
 }

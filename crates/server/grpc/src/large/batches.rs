@@ -100,7 +100,7 @@ impl Batches {
     pub fn new(parts: Vec<Part>, shared: Arc<MemberContext>, caller: CallerId, account: &Account) -> Batches {
         let mut encoded = account.buffer();
         encoded.set(parts.iter().map(|part| if let Part::Encoded(bytes) = part { bytes.len() } else { 0 }).sum());
-        let (batch, whole_batch, _open) = (Bytes::new(), Bytes::new(), shared.sharing.overload.readers.open_range());
+        let (batch, whole_batch, _open) = (Bytes::new(), Bytes::new(), shared.overload().readers.open_range());
         Batches {
             parts: parts.into(),
             batch,
@@ -145,7 +145,7 @@ impl Batches {
     pub(super) fn move_to(&mut self, newer: &View) -> bool {
         let have_moved =
             self.parts.iter_mut().map(|part| part.move_to(newer)).filter(|has_moved| !has_moved).count() == 0;
-        if self.shared.gauges.is_defragmenting()
+        if self.shared.gauges().is_defragmenting()
             && let Some(Part::Events(events)) = self.parts.front()
             && let Some(load) = events.begin_load()
         {
@@ -206,7 +206,7 @@ impl Batches {
         unread_bytes: usize,
         may_move: bool,
     ) -> mvcc::Result<(Bytes, Charge, Option<Part>)> {
-        let (overload, mut ahead) = (&self.shared.sharing.overload, self.account().response());
+        let (overload, mut ahead) = (self.shared.overload(), self.account().response());
         let bytes = unread_bytes.min(overload.batch_bytes_max(Size::of(&range).record_bytes()));
         let is_large = bytes > Size::of(&range).small_batch_bytes()
             && !overload.readers.is_crowded()

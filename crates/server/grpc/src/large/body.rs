@@ -31,8 +31,8 @@ type Source = Pinned<Box<Batches>>;
 
 /// The pieces of these batches, which are read when they are asked for.
 pub fn pieces(handle: &MemberHandle, batches: Box<Batches>) -> Pieces {
-    let source = handle.shared.gauges.pins.hold(batches, |batches, newer| batches.move_to(newer));
-    let turns = handle.piece_turns.clone();
+    let source = handle.pins().hold(batches, |batches, newer| batches.move_to(newer));
+    let turns = handle.piece_turns().clone();
     let next = move |source: Option<Source>| {
         let turns = turns.clone();
         async move { if let Some(source) = source { next_piece(source, turns).await.map(Some) } else { Ok(None) } }
@@ -49,12 +49,12 @@ async fn next_piece(source: Source, turns: FairSemaphore) -> Result<(Bytes, Opti
             // While it waits, its views are moved to newer ones.
             let account = batches.account().clone();
             source.put_back(batches);
-            let memory = shared.sharing.overload.reserve(&account, bytes).await;
+            let memory = shared.overload().reserve(&account, bytes).await;
             batches = source.take().ok_or(Failure::Cut)?;
             batches.set_memory(memory);
         }
         let read = move || batches.read().map(|()| batches);
-        batches = shared.sharing.overload.readers.run(&caller, read).await??;
+        batches = shared.overload().readers.run(&caller, read).await??;
     }
     let piece = batches.take(PIECE_BYTES);
     let source = (!batches.is_finished()).then(|| {

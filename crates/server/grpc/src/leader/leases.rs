@@ -17,14 +17,14 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
         match ask_node(handle, |ticket| Event::LeaseKeepAlive { ticket, lease: id }).await? {
             NodeResponse::LeaseRenewed { ttl_secs } => {
                 if ttl_secs.is_some() {
-                    handle.shared.metrics.leases_renewed.inc();
+                    handle.metrics().leases_renewed.inc();
                 }
                 return Ok(ttl_secs);
             }
             NodeResponse::NotLeader { .. } => {}
             _ => return Err(Failure::wrong_reply()),
         }
-        let term = *first_term.get_or_insert_with(|| handle.shared.published.status.get().term);
+        let term = *first_term.get_or_insert_with(|| handle.status().get().term);
         // These futures are large. Boxing them keeps this function's future small for renewals that the leader answers
         // itself.
         let forwarded = Box::pin(forward_renewal(handle, id, deadline));
@@ -60,7 +60,7 @@ pub async fn time_to_live(
         failpoint::wait!(
             "beforeLookupWhenLeaseTimeToLive",
             tokio::time::sleep,
-            if handle.shared.published.status.get().role == node::Role::Leader
+            if handle.status().get().role == node::Role::Leader
         );
         match ask_node(handle, |ticket| Event::LeaseTimeToLive { ticket, lease: id }).await? {
             NodeResponse::LeaseTimeLeft(time) => return Ok(time.map(|time| time_left(handle, id, time, keys))),

@@ -24,7 +24,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The time until which a call that begins now may be forwarded.
 pub fn deadline(handle: &MemberHandle) -> Instant {
-    Instant::now() + handle.shared.settings.limits.request_timeout
+    Instant::now() + handle.limits().request_timeout
 }
 
 pub fn time_until(deadline: Instant) -> Duration {
@@ -46,10 +46,10 @@ impl Leader {
         failure_message: &str,
         call: impl Fn(String, Duration) -> F,
     ) -> Option<Option<T>> {
-        let working_url = &handle.shared.forwarding.working_url;
+        let working_url = &handle.forwarding().working_url;
         let first = working_url.load(Relaxed);
         // A silent URL must leave time for the next one before a short lease expires.
-        let request_timeout = handle.shared.settings.limits.request_timeout;
+        let request_timeout = handle.limits().request_timeout;
         let attempt_timeout = if self.urls.len() > 1 { request_timeout / 4 } else { request_timeout };
         for step in 0..self.urls.len() {
             let index = (first + step) % self.urls.len();
@@ -78,18 +78,18 @@ impl Leader {
         handle: &MemberHandle,
         call: impl Future<Output = Result<T, CallError<E>>>,
     ) -> Option<Result<T, CallError<E>>> {
-        let mut leader = handle.shared.published.leader.clone();
+        let mut leader = handle.leader_changes();
         let response = tokio::select! {
             response = call => response,
             Ok(_) = leader.wait_for(|leader| *leader != 0 && *leader != self.id) => return None,
         };
         let unreachable = if matches!(response, Err(CallError::Failed(_))) { self.id } else { 0 };
-        let known = &handle.shared.forwarding.unreachable_leader;
+        let known = &handle.forwarding().unreachable_leader;
         // Read first, so that the threads don't contend for a value that hardly ever changes.
         if known.load(Relaxed) != unreachable {
             known.store(unreachable, Relaxed);
         }
-        handle.shared.forwarding.answers.fetch_add((unreachable == 0).into(), Relaxed);
+        handle.forwarding().answers.fetch_add((unreachable == 0).into(), Relaxed);
         Some(response)
     }
 }
@@ -105,9 +105,9 @@ pub struct UnreachableLeader {
 /// Fails if calls can't be forwarded to the leader, although raft may work: its messages also take the connections that
 /// the leader opens. Asks the leader only if the last forwarded call has failed.
 pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> {
-    let unreachable = &handle.shared.forwarding.unreachable_leader;
+    let unreachable = &handle.forwarding().unreachable_leader;
     let id = unreachable.load(Relaxed);
-    if id == 0 || id != *handle.shared.published.leader.borrow() {
+    if id == 0 || id != handle.leader_id() {
         return Ok(());
     }
     probe(handle, id).await.inspect(|()| unreachable.store(0, Relaxed))
@@ -119,21 +119,21 @@ pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> 
 /// a probe. A leader that is merely slow gets more time. So does a repeated election: with pre-vote, the term only
 /// rises above `term` at a member that reaches a majority.
 pub async fn cut_off(handle: &MemberHandle, began: Instant, term: u64) {
-    let election_timeout = handle.shared.settings.limits.election_timeout.max(Duration::from_secs(1));
-    let answers = || handle.shared.forwarding.answers.load(Relaxed);
+    let election_timeout = handle.limits().election_timeout.max(Duration::from_secs(1));
+    let answers = || handle.forwarding().answers.load(Relaxed);
     tokio::time::sleep_until(began + election_timeout).await;
     let (answers_before, probe_at) = (answers(), began + 2 * election_timeout);
     tokio::time::sleep_until(probe_at).await;
     let ask = async {
-        let id = *handle.shared.published.leader.borrow();
-        id == handle.shared.identity.member_id || probe(handle, id).await.is_ok()
+        let id = handle.leader_id();
+        id == handle.member_id() || probe(handle, id).await.is_ok()
     };
     let end = probe_at + CHECK_TIMEOUT;
     let does_answer =
-        Box::pin(tokio::time::timeout_at(end, handle.shared.forwarding.does_leader_answer.get(CHECK_TIMEOUT, ask)));
+        Box::pin(tokio::time::timeout_at(end, handle.forwarding().does_leader_answer.get(CHECK_TIMEOUT, ask)));
     let has_answered_probe = does_answer.await == Ok(true);
     tokio::time::sleep_until(end).await;
-    if has_answered_probe || answers() != answers_before || handle.shared.published.status.get().term > term {
+    if has_answered_probe || answers() != answers_before || handle.status().get().term > term {
         std::future::pending().await
     }
 }
@@ -157,7 +157,7 @@ async fn probe(handle: &MemberHandle, id: u64) -> Result<(), UnreachableLeader> 
 
 /// Waits for a leader. Its URLs are empty if it is this member. Fails with `NoLeader` if there is none by the deadline.
 pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Failure> {
-    let mut leader = handle.shared.published.leader.clone();
+    let mut leader = handle.leader_changes();
     let known = tokio::time::timeout_at(deadline, leader.wait_for(|leader| *leader != 0)).await;
     let id = match known {
         Ok(Ok(id)) => *id,
@@ -165,7 +165,7 @@ pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Fa
         Ok(Err(_)) => return Err(ClientError::Stopped.into()),
         Err(_) => return Err(ClientError::NoLeader.into()),
     };
-    if id == handle.shared.identity.member_id {
+    if id == handle.member_id() {
         return Ok(Leader { id, urls: Vec::new() });
     }
     Ok(Leader { id, urls: urls_of(&handle.view().members().to_proto(), id) })

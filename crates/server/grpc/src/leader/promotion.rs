@@ -69,7 +69,7 @@ async fn promote_here(handle: &MemberHandle, id: u64) -> Result<Vec<Member>, Fai
     let member = members::Member { id, ..Default::default() };
     let context = ChangeContext { member, is_promote: true };
     let promoted = cluster::change(handle, ConfChangeType::ConfChangeAddNode, id, Some(context)).await;
-    let metrics = &handle.shared.metrics;
+    let metrics = handle.metrics();
     match &promoted {
         Ok(_) => metrics.learner_promotions.inc(),
         Err(Failure::Client(ClientError::NotLeader)) => {}

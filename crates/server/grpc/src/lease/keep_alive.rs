@@ -103,7 +103,7 @@ impl Renewals {
 impl Renewer {
     async fn renew(&self, id: i64) -> Renewed {
         let began = Instant::now();
-        let mut pending = PendingRenewal { episodes: &self.handle.shared.metrics.episodes, began: Some(began) };
+        let mut pending = PendingRenewal { episodes: &self.handle.metrics().episodes, began: Some(began) };
         let response = renew(&self.handle, &self.credentials, id).await.map_err(Status::from);
         pending.end(response.as_ref().err());
         self.tap.report(&LeaseKeepAliveRequest { id }, began, response.as_ref().err()).await;

@@ -21,11 +21,10 @@ use tonic::{Request, Response, Status};
 /// Proposes a grant, if the caller may have one more lease.
 pub async fn grant_counted(origin: Origin<'_>, request: LeaseGrantRequest) -> Result<ApplyResponse, Failure> {
     let caller = origin.caller();
-    let sharing = &origin.handle.shared.sharing;
-    let max = sharing.rules.count_max(&caller, |limit| limit.leases);
-    let counted = sharing.overload.leases.begin_grant(request.id, &caller, max);
+    let max = origin.handle.rules().count_max(&caller, |limit| limit.leases);
+    let counted = origin.handle.overload().leases.begin_grant(request.id, &caller, max);
     let counted = counted.ok_or_else(|| origin.refuse_more("leases", max))?;
-    let ttl = state::lease::proposed_ttl(request.ttl, origin.handle.shared.settings.limits.lease_ttl_secs_min);
+    let ttl = state::lease::proposed_ttl(request.ttl, origin.handle.limits().lease_ttl_secs_min);
     let fill = |entry: &mut InternalRaftRequest| entry.lease_grant = Some(LeaseGrantRequest { ttl, ..request });
     let outcome = origin.credentials.propose(origin.handle, Op::LeaseGrant, fill).await;
     if !outcome.as_ref().is_err_and(Failure::is_undecided) {
@@ -52,7 +51,7 @@ impl LeaseService {
         let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
         while request.id == 0 {
             // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
-            request.id = (self.handle.shared.next_id() & (u64::MAX >> 1)) as i64;
+            request.id = (self.handle.next_id() & (u64::MAX >> 1)) as i64;
         }
         match grant_counted(origin, request).await? {
             ApplyResponse::LeaseGrant(mut response) => {

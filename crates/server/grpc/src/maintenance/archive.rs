@@ -20,7 +20,7 @@ impl ArchiveService {
             .require(&self.handle, Method::ArchiveStatus.privilege())
             .await
             .map_err(status)?;
-        let archive = self.handle.shared.archive.as_ref();
+        let archive = self.handle.archive.as_ref();
         if let Some(archive) = archive {
             archive.refresh(&self.handle).await;
         }

@@ -30,7 +30,7 @@ pub async fn serve(
     let view = handle.view();
     let header = Some(handle.header(&view, view.kv().revision()));
     // etcd up to 3.5 includes the patch number.
-    let version = match handle.shared.identity.version < Version::V3_6 {
+    let version = match handle.version() < Version::V3_6 {
         true => cluster.to_string(),
         false => format!("{}.{}", cluster.major, cluster.minor),
     };
@@ -55,7 +55,7 @@ async fn cancel(handle: &MemberHandle, credentials: &Credentials) -> Result<Vers
     handle.read_index().await?;
     let versions = handle.view().versions();
     let cluster = versions.cluster.ok_or(ClientError::ClusterVersionUnavailable)?;
-    if versions.check_cancel(handle.shared.identity.version)? {
+    if versions.check_cancel(handle.version())? {
         propose(handle, credentials, DowngradeInfoSetRequest { enabled: false, ver: String::new() }).await?;
     }
     Ok(cluster)

@@ -29,18 +29,18 @@ pub struct MaintenanceService {
 
 impl MaintenanceService {
     fn status_now(&self) -> StatusResponse {
-        let shared = &self.handle.shared;
-        let (node, view) = (shared.published.status.get(), self.handle.view());
+        let handle = &self.handle;
+        let (node, view) = (handle.status().get(), handle.view());
         let mut errors = Vec::new();
         if node.leader == 0 {
             errors.push(ClientError::NoLeader.text().to_owned());
         }
-        let spaced = shared.identity.version < Version::V3_7;
+        let spaced = handle.version() < Version::V3_7;
         errors.extend(view.alarms().all().iter().map(|alarm| alarm_text(alarm, spaced)));
         let downgrade = view.versions().downgrade;
         StatusResponse {
             header: self.handle.latest_header(),
-            version: shared.identity.version.to_string(),
+            version: handle.version().to_string(),
             db_size: view.kv().size() as i64,
             leader: node.leader,
             raft_index: node.committed,
@@ -48,9 +48,9 @@ impl MaintenanceService {
             raft_applied_index: view.applied_entry().index,
             errors,
             db_size_in_use: view.kv().size_in_use() as i64,
-            is_learner: view.members().is_learner(shared.identity.member_id),
+            is_learner: view.members().is_learner(handle.member_id()),
             storage_version: view.versions().storage.map(|version| version.to_string()).unwrap_or_default(),
-            db_size_quota: shared.settings.quota_bytes,
+            db_size_quota: handle.quota_bytes(),
             downgrade_info: Some(DowngradeInfo {
                 enabled: downgrade.enabled(),
                 target_version: downgrade.target.map(|version| version.to_string()).unwrap_or_default(),
@@ -87,7 +87,7 @@ impl MaintenanceService {
         let privilege = if is_list { Method::Alarm.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;
         // etcd applies nothing while its commit hangs. Quorate keeps applying for a while, but is just as unhealthy.
-        if is_list && self.handle.shared.gauges.commit_age() >= diagnosis::timeline::COMMIT_HANG_MIN {
+        if is_list && self.handle.gauges().commit_age() >= diagnosis::timeline::COMMIT_HANG_MIN {
             return Err(Failure::from(proto::errors::ClientError::Timeout).into());
         }
         if AlarmAction::try_from(request.action).is_err() {
@@ -124,7 +124,7 @@ impl MaintenanceService {
         let (began, view) = (Instant::now(), self.handle.view());
         let moved = view.clone();
         let hash = on_reader_thread(move || moved.kv().hash(moved.hash_rule())).await?.map_err(Failure::from)?;
-        self.handle.shared.metrics.hash.observe(began.elapsed());
+        self.handle.metrics().hash.observe(began.elapsed());
         let header = Some(self.handle.header(&view, view.kv().revision()));
         Ok(Response::new(HashResponse { header, hash }))
     }
@@ -136,7 +136,7 @@ impl MaintenanceService {
         let moved = view.clone();
         let hash = on_reader_thread(move || moved.kv().hash_kv(revision, moved.hash_rule())).await?;
         let hash = hash.map_err(Failure::from)?;
-        self.handle.shared.metrics.hash_rev.observe(began.elapsed());
+        self.handle.metrics().hash_rev.observe(began.elapsed());
         Ok(Response::new(HashKvResponse {
             header: Some(self.handle.header(&view, hash.current_revision)),
             hash: hash.hash,

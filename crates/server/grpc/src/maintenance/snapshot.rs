@@ -40,7 +40,7 @@ async fn source(handle: &MemberHandle) -> Result<SnapshotSource, Failure> {
     tokio::select! {
         biased;
         source = handle.snapshot_source() => source,
-        () = handle.shared.published.status.left_behind() => {
+        () = handle.status().left_behind() => {
             logging::warn("the disk hangs, so the snapshot has only what was committed to the database before", &[]);
             Ok(handle.view().kv().committed_file())
         }
@@ -54,11 +54,11 @@ pub async fn parts(
 ) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<>, Failure> {
     let (began, source) = (Instant::now(), source(&handle).await?);
     let versions = handle.view().versions();
-    let version = versions.storage.filter(|_| handle.shared.identity.version >= state::Version::V3_6);
+    let version = versions.storage.filter(|_| handle.version() >= state::Version::V3_6);
     let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
     lines::sending_snapshot(len, &version);
     let progress = Progress {
-        chunks: handle.shared.gauges.pins.hold_backup(source.stream()),
+        chunks: handle.pins().hold_backup(source.stream()),
         handle,
         version,
         len,
@@ -113,7 +113,7 @@ impl Progress {
         self.hash = hash;
         let chunk = chunk?.ok_or_else(ended)?;
         let applied = self.handle.view().applied_entry().index;
-        let pause = self.handle.shared.sharing.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
+        let pause = self.handle.overload().snapshot_pace.pause(chunk.len(), applied, Instant::now());
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
@@ -127,6 +127,6 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        self.handle.shared.metrics.backend_snapshot.observe(self.began.elapsed());
+        self.handle.metrics().backend_snapshot.observe(self.began.elapsed());
     }
 }

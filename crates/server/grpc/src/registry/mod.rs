@@ -70,7 +70,7 @@ impl RegistryService {
     /// that they call.
     fn permit_check(&self, instance: &Instance) -> Result<(), Failure> {
         let refused = |why: String| Failure::Refused(Code::FailedPrecondition, format!("etcdserver: {why}"));
-        match (instance.check.as_ref().map(|check| &check.probe), &self.handle.shared.settings.service_checks) {
+        match (instance.check.as_ref().map(|check| &check.probe), self.handle.service_checks()) {
             (Some(_), None) => {
                 Err(refused("health checks are off; start the members with --service-check-networks".into()))
             }
@@ -160,8 +160,8 @@ impl RegistryService {
         if !self.handle.view().alarms().all().is_empty() {
             return false;
         }
-        let shared = &self.handle.shared;
-        if shared.settings.service_checks.is_some() && !shared.published.status.is_learner() {
+        let handle = &self.handle;
+        if handle.service_checks().is_some() && !handle.status().is_learner() {
             return true;
         }
         checker::is_any_active(&self.doctor.ask_checks(checker::presence_request().into(), RESULTS_TIMEOUT).await)

@@ -47,7 +47,7 @@ async fn search_page(
     // A caller without permission must not wait for memory, nor have its pattern compiled.
     credentials.range(handle, &handle.view(), &range.key, &range.range_end).await?;
     let memory = origin.reserve(page::MEMORY_BYTES).await?;
-    let readers = &handle.shared.sharing.overload.readers;
+    let readers = &handle.overload().readers;
     let caller = origin.caller();
     let mut page = readers.run(&caller, move || Page::new(&request, memory).map(Box::new)).await??;
     let began = Instant::now();

@@ -20,7 +20,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Ends when the member stops, or at once if it has no archive.
 pub async fn run(handle: MemberHandle) {
-    let Some(archive) = &handle.shared.archive else { return };
+    let Some(archive) = &handle.archive else { return };
     tokio::select! {
         () = keep_confirming(archive, &handle) => {}
         () = look_for_second_archives(archive, &handle) => {}
@@ -46,14 +46,14 @@ async fn keep_confirming(archive: &SharedArchiveState, handle: &MemberHandle) {
 }
 
 async fn look_for_second_archives(archive: &SharedArchiveState, handle: &MemberHandle) {
-    let peers = PeerClient::new(handle.shared.settings.dialing.clone());
+    let peers = PeerClient::new(handle.dialing().clone());
     // The members with another store. One that doesn't answer stays here, because its silence has mended nothing.
     let mut separate = BTreeSet::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let own_run = archive.status().run;
         let mut others = handle.view().members().to_proto();
-        others.retain(|member| own_run.is_some() && member.id != handle.shared.identity.member_id);
+        others.retain(|member| own_run.is_some() && member.id != handle.member_id());
         separate.retain(|id| others.iter().any(|member| member.id == *id));
         for report in join_all(others.iter().map(|member| report_of(&peers, member))).await.into_iter().flatten() {
             let run = Run { after_index: report.archived_after_index, last_index: report.archived_last_index };

@@ -143,8 +143,8 @@ impl PreparedArchiver {
             key: destination.key.clone(),
             disk: Arc::new(disk::RealDisk),
             wal_dir: config.wal_path(),
-            cluster_id: shared.identity.cluster_id,
-            member_id: shared.identity.member_id,
+            cluster_id: shared.cluster_id(),
+            member_id: shared.member_id(),
             policy: destination.config.policy,
             object_bytes: OBJECT_BYTES,
             lease_checkpoint_persist: node.lease_checkpoint_persist,
@@ -155,7 +155,7 @@ impl PreparedArchiver {
             options.disk.clone(),
             times_path,
             shared_state.marks.clone(),
-            shared.published.status.get().last_index,
+            shared.status().get().last_index,
         );
         let times_saver = TimesSaver::start(times, shared_state.clone())?;
         let kept = wal::MemberDir::new(&config.data_dir, None).kept(options.disk.as_ref());
@@ -247,21 +247,21 @@ impl Host {
 
 impl archive::Member for Host {
     fn term(&self) -> u64 {
-        self.shared.published.status.get().term
+        self.shared.status().get().term
     }
 
     fn is_leader(&self) -> bool {
-        self.shared.published.status.get().role == Role::Leader
+        self.shared.status().get().role == Role::Leader
     }
 
     fn has_had_others(&self) -> bool {
-        self.shared.published.reader.view().members().has_had_several()
+        self.shared.view().members().has_had_several()
     }
 
     fn condition_of(&self, member_id: u64) -> MemberCondition {
-        if self.shared.published.reader.view().members().is_removed(member_id) {
+        if self.shared.view().members().is_removed(member_id) {
             MemberCondition::Removed
-        } else if self.shared.gauges.differs(member_id) {
+        } else if self.shared.gauges().differs(member_id) {
             MemberCondition::Differs
         } else {
             MemberCondition::Sound
@@ -270,7 +270,7 @@ impl archive::Member for Host {
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
         // Every later restore would begin with this member's data.
-        if !self.shared.gauges.is_data_trusted() {
+        if !self.shared.gauges().is_data_trusted() {
             return None;
         }
         self.was_asked = true;

@@ -172,7 +172,7 @@ impl SharedArchiveState {
         let began = self.clock.elapsed();
         let attempts = async {
             // The leader of a restored cluster may still answer, with an index from another log.
-            while handle.shared.gauges.is_membership_in_doubt() || handle.catch_up().await.is_err() {
+            while handle.gauges().is_membership_in_doubt() || handle.catch_up().await.is_err() {
                 tokio::time::sleep(CATCH_UP_RETRY_PAUSE).await;
             }
         };

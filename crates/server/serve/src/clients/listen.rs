@@ -143,23 +143,23 @@ impl Dispatcher {
         limits: &ConnectionLimits,
         shared: &MemberContext,
     ) -> Dispatcher {
-        let report = reclaim::report_excess(shared.metrics.clone(), shared.sharing.overload.shortages.clone());
+        let report = reclaim::report_excess(shared.metrics().clone(), shared.overload().shortages.clone());
         let limiter =
             ConnectionLimiter::new(limits.clients, Some((limits.files, Box::new(open_files))), report.clone());
-        let clients = Pool { limiter, ledger: shared.sharing.overload.ledger.clone() };
+        let clients = Pool { limiter, ledger: shared.overload().ledger.clone() };
         let limiter = ConnectionLimiter::new(limits.metrics, None, report);
         let metrics = Pool { limiter, ledger: Ledger::new(Some(METRICS_BUDGET_BYTES)) };
-        Dispatcher { threads, turn: Arc::default(), clients, metrics, counters: shared.metrics.clone() }
+        Dispatcher { threads, turn: Arc::default(), clients, metrics, counters: shared.metrics().clone() }
     }
 
     /// Starts the tasks that take memory and connections back from clients.
     pub fn start_reclaiming(&self, shared: &MemberContext) {
-        tokio::spawn(reclaim::enforce(self.clients.limiter.clone(), shared.sharing.rules.clone()));
+        tokio::spawn(reclaim::enforce(self.clients.limiter.clone(), shared.rules().clone()));
         let ledger = self.clients.ledger.clone();
         tokio::spawn(async move { ledger.release_free_memory().await });
         for pool in [&self.clients, &self.metrics] {
-            let shortages = shared.sharing.overload.shortages.clone();
-            tokio::spawn(reclaim::run(pool.ledger.clone(), shared.metrics.clone(), shortages));
+            let shortages = shared.overload().shortages.clone();
+            tokio::spawn(reclaim::run(pool.ledger.clone(), shared.metrics().clone(), shortages));
         }
     }
 

@@ -35,7 +35,7 @@ pub struct MemberStatus {
 
 impl Status for MemberStatus {
     fn has_leader(&self) -> bool {
-        self.handle.shared.published.status.get().leader != 0
+        self.handle.status().get().leader != 0
     }
 
     fn alarms(&self) -> Vec<(u64, Alarm)> {
@@ -48,14 +48,14 @@ impl Status for MemberStatus {
     }
 
     fn is_learner(&self) -> bool {
-        self.handle.view().members().is_learner(self.handle.shared.identity.member_id)
+        self.handle.view().members().is_learner(self.handle.member_id())
     }
 
     fn probe(&self, read: Read) -> Pending<'_, Result<(), Failure>> {
         Box::pin(async move {
             if read == Read::Linearizable {
                 // A read has no limit of its own while it waits for entries that never arrive.
-                let limit = self.handle.shared.settings.limits.request_timeout;
+                let limit = self.handle.limits().request_timeout;
                 tokio::time::timeout(limit, self.handle.read_index()).await.unwrap_or(Err(ClientError::Timeout))?;
             }
             let (began, metrics) = (Instant::now(), &self.metrics);
@@ -78,14 +78,14 @@ impl Status for MemberStatus {
             };
             let unchecked =
                 Unchecked::Refuse("To go on without these checks, ask `etcdctl member can-stop --allow-unchecked`");
-            let outcome = autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id, unchecked);
+            let outcome = autopilot::readiness::can_stop(&members, self.handle.member_id(), unchecked);
             StopAdvice { is_safe: outcome.is_ok(), reason: outcome.unwrap_or_else(|reason| reason) }
         })
     }
 
     fn awaits_authentication(&self) -> bool {
         // With a lone `ETCD_ENABLE_AUTH`, the script that switches it on may wait for the member to be ready.
-        self.handle.shared.auth.is_enabled_by_member && self.handle.shared.auth.is_awaited()
+        self.handle.enables_auth() && self.handle.awaits_auth()
     }
 
     fn why_unhealthy(&self) -> Option<(&'static str, String)> {
@@ -104,17 +104,17 @@ impl Status for MemberStatus {
     fn versions(&self) -> Versions {
         let versions = self.handle.view().versions();
         Versions {
-            server: self.handle.shared.identity.version.to_string(),
+            server: self.handle.version().to_string(),
             cluster: versions.cluster.map(|version| version.to_string()),
             storage: versions.storage.map(|version| version.to_string()),
-            shows_storage: self.handle.shared.identity.version >= Version::V3_6,
+            shows_storage: self.handle.version() >= Version::V3_6,
         }
     }
 
     fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
             let findings = tokio::time::timeout(FINDINGS_WAIT_MAX, self.doctor.facts(FINDINGS_AGE_MAX));
-            let _late = tokio::join!(findings, self.handle.shared.clone().refresh_prefix_metrics());
+            let _late = tokio::join!(findings, self.handle.shared().clone().refresh_prefix_metrics());
         })
     }
 
@@ -126,8 +126,8 @@ impl Status for MemberStatus {
 
 impl MemberStatus {
     fn scrape(&self) -> Scrape {
-        let shared = &self.handle.shared;
-        let (node, view) = (shared.published.status.get(), self.handle.view());
+        let handle = &self.handle;
+        let (node, view) = (handle.status().get(), handle.view());
         let alarm = |alarm: &proto::etcdserverpb::AlarmMember| {
             let kind = match alarm.alarm() {
                 AlarmType::Nospace => "NOSPACE",
@@ -137,14 +137,14 @@ impl MemberStatus {
             Some(MemberAlarm { member: alarm.member_id, kind })
         };
         let audit_log = self.activity.audit_log.as_ref();
-        let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
+        let (watching, holdings) = (handle.hubs().stats(), handle.overload().holdings());
         let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
         let anonymous_bytes = telemetry::metrics::anonymous_bytes().unwrap_or_default();
         let services = self.doctor.services.borrow().clone();
         let data = self.doctor.integrity.facts();
         Scrape {
             memory: vec![
-                ("clients", shared.sharing.overload.ledger.held_bytes()),
+                ("clients", handle.overload().ledger.held_bytes()),
                 ("connections", connections as usize * memory_budget::CONNECTION_BYTES),
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),
@@ -154,26 +154,26 @@ impl MemberStatus {
             ],
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),
-            is_learner: Some(i64::from(view.members().is_learner(shared.identity.member_id))),
-            installing_snapshots: Some(i64::from(shared.gauges.is_installing())),
+            is_learner: Some(i64::from(view.members().is_learner(handle.member_id()))),
+            installing_snapshots: Some(i64::from(handle.gauges().is_installing())),
             proposals_committed: Some(node.committed as i64),
             proposals_applied: Some(view.applied_entry().index as i64),
             proposals_pending: Some(node.proposals_pending as i64),
-            quota_backend_bytes: Some(shared.settings.quota_bytes),
+            quota_backend_bytes: Some(handle.quota_bytes()),
             db_total_bytes: Some(view.kv().size() as i64),
             db_in_use_bytes: Some(view.kv().size_in_use() as i64),
             open_read_transactions: Some(view.kv().open_readers() as i64),
             keys: Some(view.kv().live_keys()),
             current_revision: Some(view.kv().revision()),
             compact_revision: Some(view.kv().compact_revision()),
-            compaction_last: Some(shared.gauges.compaction_last()),
-            defrag_inflight: Some(i64::from(shared.gauges.is_defragmenting())),
-            oldest_view_secs: Some(shared.gauges.pins.oldest().as_secs() as i64),
-            response_budget_bytes: shared.sharing.overload.ledger.budget_bytes().map(|bytes| bytes as i64),
-            response_reserved_bytes: Some(shared.sharing.overload.ledger.used_bytes() as i64),
+            compaction_last: Some(handle.gauges().compaction_last()),
+            defrag_inflight: Some(i64::from(handle.gauges().is_defragmenting())),
+            oldest_view_secs: Some(handle.pins().oldest().as_secs() as i64),
+            response_budget_bytes: handle.overload().ledger.budget_bytes().map(|bytes| bytes as i64),
+            response_reserved_bytes: Some(handle.overload().ledger.used_bytes() as i64),
             waiting_requests: Some(holdings.iter().map(|holding| holding.waiting_requests).sum()),
-            limit_keys: Some(shared.sharing.rules.current().valid_keys() as i64),
-            invalid_limit_keys: Some(shared.sharing.rules.current().invalid_keys() as i64),
+            limit_keys: Some(handle.rules().current().valid_keys() as i64),
+            invalid_limit_keys: Some(handle.rules().current().invalid_keys() as i64),
             service_instances: services.as_ref().map(|facts| facts.instances),
             critical_service_instances: services.as_ref().map(|facts| facts.critical_instances),
             services_down: services.as_ref().map(|facts| facts.down),
@@ -194,21 +194,21 @@ impl MemberStatus {
             audit_failing: Some(i64::from(audit_log.is_some_and(|log| log.failure().is_some()))),
             audit_queued_bytes: Some(audit_log.map_or(0, |log| log.queued_bytes() as i64)),
             auth_revision: Some(view.auth().revision() as i64),
-            server_version: shared.identity.version.to_string(),
-            server_id: Some(shared.identity.member_id),
+            server_version: handle.version().to_string(),
+            server_id: Some(handle.member_id()),
             cluster_version: view.versions().cluster.map(|version| format!("{}.{}", version.major, version.minor)),
             members: view.members().iter().map(|member| member.id).collect(),
             alarms: view.alarms().all().iter().filter_map(alarm).collect(),
-            gates: Some(shared.settings.gates.clone()),
-            prefixes: Some(shared.prefix_metrics()),
-            callers: Some(CallerMetrics(if shared.shows_prefixes() { holdings } else { Vec::new() })),
+            gates: Some(handle.gates().clone()),
+            prefixes: Some(handle.prefix_metrics()),
+            callers: Some(CallerMetrics(if handle.shows_prefixes() { holdings } else { Vec::new() })),
             autopilot: Some(self.autopilot.scrape()),
             diagnosis: self.doctor.last_facts().map(|facts| DiagnosisScrape {
                 diagnosis: diagnosis::diagnose(&facts),
-                certificates: diagnosis_driver::certificates_of(&facts, shared.identity.member_id).to_vec(),
+                certificates: diagnosis_driver::certificates_of(&facts, handle.member_id()).to_vec(),
             }),
             v2: Some(V2Store(view.v2().stats().clone())),
-            archive: shared.archive.as_ref().map(|state| state.report(&view)).map(|report| ArchiveScrape {
+            archive: handle.archive.as_ref().map(|state| state.report(&view)).map(|report| ArchiveScrape {
                 response: report.response,
                 is_restorable: report.is_restorable,
                 has_failed_check: report.has_failed_check,

@@ -133,7 +133,7 @@ impl ThreadStart {
         http.metrics.runtimes.add_own();
         tokio::spawn(memory_budget::empty_thread_cache());
         let delivering = tokio::spawn(deliver_batches(batches));
-        let feeding = tokio::spawn(handle.watch_hub.clone().feed(feed, handle.key_watchers.clone()));
+        let feeding = tokio::spawn(handle.watch_hub().clone().feed(feed, handle.key_watchers().clone()));
         let serving = listen::serve(
             connections,
             http.routes(&handle),
@@ -144,8 +144,8 @@ impl ThreadStart {
         let serving = async {
             serving.await;
             // Cleanups need a majority, and the whole cluster may be stopping, so the wait is bounded.
-            let cleanup_timeout = 2 * handle.shared.settings.limits.election_timeout;
-            drop(tokio::time::timeout(cleanup_timeout, handle.cleanups.ended()).await);
+            let cleanup_timeout = 2 * handle.limits().election_timeout;
+            drop(tokio::time::timeout(cleanup_timeout, handle.cleanups().ended()).await);
         };
         tokio::select! {
             () = serving => {}
@@ -180,7 +180,7 @@ impl HttpServices {
             client: Routes::new(services, web::client_router(status(), metrics(), &self.config, apis.clone())),
             http: Routes::without_grpc(web::client_router(status(), metrics(), &self.config, apis)),
             metrics: Routes::without_grpc(web::metrics_router(status(), metrics(), &self.config)),
-            active_calls: handle.active_calls.clone(),
+            active_calls: handle.active_calls().clone(),
         }
     }
 }

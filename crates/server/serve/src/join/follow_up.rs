@@ -45,11 +45,10 @@ impl Join {
             let (began, mut vacancy) = (Instant::now(), Vacancy::default());
             for turn in 1..usize::MAX {
                 tokio::time::sleep(pause_after(failures)).await;
-                let leader = handle.shared.published.status.get().leader;
+                let leader = handle.status().get().leader;
                 let is_due = turn.is_multiple_of(TURNS_PER_QUESTION);
                 // A learner never campaigns, so it keeps naming a leader that has long forgotten it.
-                let is_voter =
-                    handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
+                let is_voter = handle.view().members().voters().any(|voter| voter.id == handle.member_id());
                 let is_current = leader != 0 && (is_voter || self.has_caught_up(&handle).await);
                 if is_due && let Some(reason) = self.why_unreachable(&handle) {
                     log.note("the other members may not reach this one", &reason);
@@ -61,7 +60,7 @@ impl Join {
                 let is_stable = current_since.is_some_and(|since| self.joiner.is_stable(since.elapsed()));
                 let members = handle.view().members().to_proto();
                 vacancy.note(&members, began.elapsed());
-                let must_wait = !vacancy.wait_of(handle.shared.identity.member_id, began.elapsed()).is_zero();
+                let must_wait = !vacancy.wait_of(handle.member_id(), began.elapsed()).is_zero();
                 let asked = if is_stable && !is_voter && !must_wait {
                     self.ask_for_vote(&handle, &autopilot, members, leader, turn).await
                 } else {
@@ -81,7 +80,7 @@ impl Join {
     }
 
     fn why_unreachable(&self, handle: &MemberHandle) -> Option<String> {
-        let id = handle.shared.identity.member_id;
+        let id = handle.member_id();
         let urls = self.joiner.peer_urls.join(",");
         let members = handle.view().members().to_proto();
         if members.is_empty() {
@@ -93,7 +92,7 @@ impl Join {
             Some(name) => format!("run `etcdctl doctor` for the commands, since {name} is still listed at {urls}"),
             None => format!("run `etcdctl member update {id:x} --peer-urls={urls}`"),
         };
-        let without_majority = if handle.shared.published.status.has_leader() {
+        let without_majority = if handle.status().has_leader() {
             ""
         } else {
             ". That needs a majority; if there is none, give the members their old addresses back, or use `etcdutl recover`"
@@ -107,7 +106,7 @@ impl Join {
 
     /// Peers tell a removed member too, but its log may name none of the present ones.
     async fn check_membership(&self, handle: &MemberHandle, log: &mut WaitLog) {
-        let own = handle.shared.identity;
+        let own = handle.identity();
         let found = self.survey(&self.config.automation.join_urls, 0).await;
         let Some((cluster_id, view, _)) = found.cluster() else {
             return log.note("this member has no leader", NO_MAJORITY);
@@ -120,7 +119,7 @@ impl Join {
             );
             log.note("this member has no leader", &reason);
         } else if view.members.iter().all(|member| member.id != own.member_id) {
-            handle.shared.notify(Event::RemovedFromCluster);
+            handle.notify(Event::RemovedFromCluster);
         }
     }
 
@@ -132,7 +131,7 @@ impl Join {
         leader: u64,
         turn: usize,
     ) -> Result<(), PromotionError> {
-        let id = handle.shared.identity.member_id;
+        let id = handle.member_id();
         let known = ClusterView {
             members,
             stored: autopilot.stored().map_err(PromotionError::Settings)?,
@@ -149,9 +148,7 @@ impl Join {
         let mut answers = Vec::new();
         for urls in [&of_leader, &self.config.automation.join_urls] {
             let found = self.survey(urls, turn).await;
-            if let Some((_, view, client)) =
-                found.cluster().filter(|(found, ..)| *found == handle.shared.identity.cluster_id)
-            {
+            if let Some((_, view, client)) = found.cluster().filter(|(found, ..)| *found == handle.cluster_id()) {
                 if self.joiner.wants_vote(id, view) {
                     self.timed(client).call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await?;
                     logging::info("became a voter, since it has caught up and a place was free", &[]);

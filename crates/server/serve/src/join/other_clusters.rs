@@ -29,9 +29,9 @@ type Clients = BTreeMap<String, Client>;
 /// What this member tells at [`web::IDENTITY_PATH`].
 pub(crate) fn identity_of(handle: &MemberHandle) -> Identity {
     Identity {
-        cluster_id: handle.shared.identity.cluster_id,
-        member_id: handle.shared.identity.member_id,
-        leader: handle.shared.published.status.get().leader,
+        cluster_id: handle.cluster_id(),
+        member_id: handle.member_id(),
+        leader: handle.status().get().leader,
         removed: handle.view().members().removed().collect(),
         process: *PROCESS,
     }

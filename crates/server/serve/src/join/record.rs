@@ -77,8 +77,8 @@ pub(super) fn is_removal_disputed(config: &Config) -> bool {
 
 pub(super) fn note_disputed_removal(config: &Config, member: &MemberContext) -> Result<(), ServeError> {
     let path = member_dir(config).path(layout::DISPUTED_REMOVAL);
-    let identity = Metadata { node_id: member.identity.member_id, cluster_id: member.identity.cluster_id };
-    let span = LogSpan { identity, last_index_min: member.published.status.get().applied, last_index_max: u64::MAX };
+    let identity = Metadata { node_id: member.member_id(), cluster_id: member.cluster_id() };
+    let span = LogSpan { identity, last_index_min: member.status().get().applied, last_index_max: u64::MAX };
     span.write(&RealDisk, &path).map_err(failed("cannot write", &path))
 }
 

@@ -14,8 +14,8 @@ const VERDICT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Join {
     /// For a member that has stopped as removed. Fails if its data must stay where it is.
     pub(crate) fn confirm_removal(&self, member: &MemberContext, signals: &mut Signals) -> Result<Ended, ServeError> {
-        let own = member.published.reader.view().members().clone();
-        if own.is_removed(member.identity.member_id) {
+        let own = member.view().members().clone();
+        if own.is_removed(member.member_id()) {
             return Ok(Ended::Removed);
         }
         if record::is_removal_disputed(&self.config) {
@@ -33,7 +33,7 @@ impl Join {
         let began = Instant::now();
         loop {
             let found = self.survey(&self.config.automation.join_urls, 0).await;
-            match judge(member.identity.member_id, member.identity.cluster_id, own, &found.survey) {
+            match judge(member.member_id(), member.cluster_id(), own, &found.survey) {
                 Verdict::Confirmed => return Ok(()),
                 Verdict::Disputed => {
                     record::note_disputed_removal(&self.config, member)?;

@@ -25,7 +25,7 @@ pub async fn store_settings(handle: MemberHandle, autopilot: Arc<AutopilotDriver
     loop {
         tokio::time::sleep(super::PAUSE).await;
         due_turns = if autopilot.settings_repair().is_some() { due_turns + 1 } else { 0 };
-        let is_leader = handle.shared.published.status.get().leader == handle.shared.identity.member_id;
+        let is_leader = handle.status().get().leader == handle.member_id();
         let stands_in = due_turns > FOLLOWER_WAIT_TURNS && autopilot.has_settings_record();
         if (is_leader && due_turns > 0) || stands_in {
             repair_settings(&handle, &autopilot).await;
@@ -69,13 +69,13 @@ pub async fn enable_auth(handle: MemberHandle, password_file: PathBuf) {
     let mut due_turns = 0;
     loop {
         tokio::time::sleep(super::PAUSE).await;
-        let status = &handle.shared.published.status;
+        let status = handle.status();
         let is_due = status.has_leader() && !status.is_learner() && !handle.view().auth().is_enabled();
         due_turns = if is_due { due_turns + 1 } else { 0 };
-        if status.is_learner() && handle.shared.auth.is_awaited() {
+        if status.is_learner() && handle.awaits_auth() {
             log.note("requests of clients wait until authentication is on", "a learner can't switch it on");
         }
-        let is_leader = status.get().leader == handle.shared.identity.member_id;
+        let is_leader = status.get().leader == handle.member_id();
         let is_its_turn = (is_leader && is_due) || due_turns > FOLLOWER_WAIT_TURNS;
         // A member that is behind must not act on an old state.
         if !is_its_turn || handle.read_index().await.is_err() || handle.view().auth().is_enabled() {

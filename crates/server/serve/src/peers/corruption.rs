@@ -137,17 +137,14 @@ async fn hash(view: StateView) -> Result<HashKv, Failure> {
 }
 
 async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {
-    let requester = HashRequester {
-        peer_client: handle.peer_client(),
-        cluster: handle.shared.identity.cluster_id,
-        own: handle.shared.identity.member_id,
-    };
+    let requester =
+        HashRequester { peer_client: handle.peer_client(), cluster: handle.cluster_id(), own: handle.member_id() };
     let view = handle.view();
     let first = hash(view.clone()).await?;
     let peers = requester.ask(view.members(), first.hash_revision).await;
     handle.catch_up().await?;
     let second = hash(handle.view()).await?;
-    if let Some(member) = corruption::periodic(handle.shared.identity.member_id, &first, &second, &peers) {
+    if let Some(member) = corruption::periodic(handle.member_id(), &first, &second, &peers) {
         raise(handle, member);
     }
     lines::periodic_check_finished(&peers);
@@ -156,12 +153,9 @@ async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {
 
 /// Compares the hashes of compactions that were not compared before, the newest first.
 async fn check_compactions(handle: &MemberHandle, checks: &mut CompactionChecks) {
-    let requester = HashRequester {
-        peer_client: handle.peer_client(),
-        cluster: handle.shared.identity.cluster_id,
-        own: handle.shared.identity.member_id,
-    };
-    let leader = handle.shared.identity.member_id;
+    let requester =
+        HashRequester { peer_client: handle.peer_client(), cluster: handle.cluster_id(), own: handle.member_id() };
+    let leader = handle.member_id();
     let view = handle.view();
     lines::compaction_check(leader, HASH_TIMEOUT);
     let due = checks.due(view.kv().compaction_hashes());
@@ -184,5 +178,5 @@ async fn check_compactions(handle: &MemberHandle, checks: &mut CompactionChecks)
 fn raise(handle: &MemberHandle, member: u64) {
     let fields = [("member-id", format!("{member:x}").into())];
     logging::error("found hash mismatch; raising the alarm CORRUPT", &fields);
-    handle.shared.notify(Event::RaiseCorrupt { member });
+    handle.notify(Event::RaiseCorrupt { member });
 }

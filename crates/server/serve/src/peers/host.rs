@@ -174,7 +174,7 @@ impl ::peer::Host for Host {
             let handle = handle.map_err(|error| LeaseError::Failed(error.to_string()))?;
             match ask(&handle, |ticket| Event::LeaseKeepAlive { ticket, lease: id }).await? {
                 NodeResponse::LeaseRenewed { ttl_secs: Some(ttl) } => {
-                    handle.shared.metrics.leases_renewed.inc();
+                    handle.metrics().leases_renewed.inc();
                     Ok(ttl)
                 }
                 NodeResponse::LeaseRenewed { ttl_secs: None } => Err(LeaseError::NotFound),

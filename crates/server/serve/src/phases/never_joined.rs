@@ -17,17 +17,17 @@ const FIRST_REVISION: i64 = 1;
 
 /// Whether the member has never met a leader. With `--join`, it gets a new ID by itself.
 pub(super) fn applies(config: &Config, member: &MemberContext) -> bool {
-    config.automation.join_urls.is_empty() && member.published.status.get().term <= BOOTSTRAP_TERM
+    config.automation.join_urls.is_empty() && member.status().get().term <= BOOTSTRAP_TERM
 }
 
 /// Ends if a running cluster waits for this peer URL under another ID of the member or of the cluster.
 pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> BootError {
-    let peers = PeerClient::new(member.settings.dialing.clone());
-    let (member_id, cluster_id) = (member.identity.member_id, member.identity.cluster_id);
-    let is_empty = member.published.reader.view().kv().revision() == FIRST_REVISION;
+    let peers = PeerClient::new(member.dialing().clone());
+    let (member_id, cluster_id) = (member.member_id(), member.cluster_id());
+    let is_empty = member.view().kv().revision() == FIRST_REVISION;
     loop {
         tokio::time::sleep(config.request_timeout()).await;
-        let members = member.published.reader.view().members().iter().cloned().collect();
+        let members = member.view().members().iter().cloned().collect();
         let own = NewCluster { member_id, cluster_id, members };
         let others = own.members.iter().filter(|other| other.id != member_id && applies(config, member));
         for url in others.flat_map(|other| &other.peer_urls) {

@@ -35,7 +35,7 @@ pub(super) async fn until_end(
     log_purging(config);
     let mut phase = member.phase.clone();
     let started = async {
-        let ready = wait_until_published(config, member.shared.identity.member_id, &mut phase).await;
+        let ready = wait_until_published(config, member.shared.member_id(), &mut phase).await;
         if let Some(threshold) = config.bootstrap_defrag_bytes.filter(|_| ready) {
             bootstrap_defrag::defragment(&threads.handle, threshold).await;
         }
@@ -46,7 +46,7 @@ pub(super) async fn until_end(
         refusal = never_joined::until_refused(config, &member.shared) => return Err(refusal.into()),
         // It would never become ready, and so never answer `doctor`.
         why = threads.doctor.integrity.until_stalled_without_donor() => {
-            let log = LogCoverage::after(member.shared.published.status.get().snapshot_index);
+            let log = LogCoverage::after(member.shared.status().get().snapshot_index);
             return Err(BootError::DbUnfit { path: options::member_dir(config).db(), fault: DbFault::Damaged { why }, log }.into());
         }
         signal = signals.caught() => {
@@ -57,7 +57,7 @@ pub(super) async fn until_end(
     };
     if ready {
         let shared = &member.shared;
-        lines::published(config, shared.identity.member_id, shared.identity.cluster_id, config.request_timeout());
+        lines::published(config, shared.member_id(), shared.cluster_id(), config.request_timeout());
         lines::ready();
         tokio::spawn(shared.clone().sample_revisions());
         accept(listeners.clients)?;
@@ -68,7 +68,7 @@ pub(super) async fn until_end(
         config.listen_client_http_urls.iter().for_each(|url| lines::serving_clients("http", url));
         config.console.urls.iter().for_each(|url| log_console(config, url));
     } else if never_joined::applies(config, &member.shared) {
-        return Err(BootError::RemovedBeforeJoining { member: member.shared.identity.member_id }.into());
+        return Err(BootError::RemovedBeforeJoining { member: member.shared.member_id() }.into());
     } else {
         // It was removed before it was ready, and learned that from its log.
         service_manager::ready();

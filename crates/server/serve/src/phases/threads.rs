@@ -128,7 +128,7 @@ impl Threads {
         peers.transport().spawn(Box::pin(integrity.start(handle.clone(), is_paused)?));
         peers.transport().spawn(Box::pin(member::archiver::cluster_watch::run(handle.clone())));
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
-        lines::now_serving(config, member.shared.identity.member_id);
+        lines::now_serving(config, member.shared.member_id());
         Ok(Threads { member, clients, peers, handle, limits, doctor })
     }
 

@@ -15,7 +15,7 @@ const RAFT_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 pub async fn body(handle: &MemberHandle, args: &[String]) -> String {
     let (sender, status) = oneshot::channel();
     // The client may have gone by then.
-    handle.shared.inspect_node(move |node| drop(sender.send(node.raft())));
+    handle.inspect_node(move |node| drop(sender.send(node.raft())));
     let status = tokio::time::timeout(RAFT_STATUS_TIMEOUT, status).await.ok().and_then(Result::ok);
     let rows = [
         ("cmdline", serde_json::json!(args).to_string()),

@@ -81,7 +81,7 @@ async fn rest_of_line(
     }
     // The events may have to wait for memory too. So the line leaves as much free, and then counts as a buffer.
     // This call holds memory while it waits, and so may all others. A line in pieces is better than that deadlock.
-    let Ok(reserved) = timeout(STALL_TIME, shared.sharing.overload.reserve(account, 2 * bytes)).await else {
+    let Ok(reserved) = timeout(STALL_TIME, shared.overload().reserve(account, 2 * bytes)).await else {
         return Ok(first.json.into());
     };
     let mut memory = account.buffer();

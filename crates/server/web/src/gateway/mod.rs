@@ -68,7 +68,7 @@ pub struct Gateway {
 
 impl Gateway {
     pub fn new(services: &Arc<Services>, handle: &MemberHandle) -> Gateway {
-        let dialect = Dialect::of(handle.shared.identity.version);
+        let dialect = Dialect::of(handle.version());
         Gateway { services: services.clone(), handle: handle.clone(), dialect, is_read_only: false }
     }
 
@@ -171,7 +171,7 @@ impl Gateway {
             return None;
         }
         let named = request.extensions().get::<ConnInfo>().and_then(|conn| conn.common_name.as_ref());
-        if named.is_none_or(|name| name.is_empty()) || !self.handle.shared.auth.guard.is_enabled() {
+        if named.is_none_or(|name| name.is_empty()) || !self.handle.guard().is_enabled() {
             return None;
         }
         let text = "The common name of a client certificate counts for nothing on these paths: \
@@ -185,7 +185,7 @@ impl Gateway {
         let is_write = GrpcMethod::of_path(call.method.rpc)?.row().changes.is_write();
         let may_wait =
             is_write && !call.peer.is_http2() && bytes <= requests::text_bytes_max(self.services.receive_bytes_max());
-        let room = self.handle.shared.sharing.overload.reserve(&call.peer.account, may_wait.then_some(bytes)?).await;
+        let room = self.handle.overload().reserve(&call.peer.account, may_wait.then_some(bytes)?).await;
         Some(AnnouncedRequest::new(room))
     }
 
@@ -228,7 +228,7 @@ impl Gateway {
         let mut response = Response::new(if peer.is_http2() {
             body_of(lines.boxed())
         } else {
-            Body::from_stream(lines::in_chunks(lines.boxed(), self.handle.shared.clone(), peer.account.clone()))
+            Body::from_stream(lines::in_chunks(lines.boxed(), self.handle.shared().clone(), peer.account.clone()))
         });
         if !is_empty {
             response.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));

@@ -31,7 +31,7 @@ impl V2 {
             Ok(response) => response,
             Err(error) => response::refusal(&error),
         };
-        response::with_cluster_id(response, self.handle.shared.identity.cluster_id)
+        response::with_cluster_id(response, self.handle.cluster_id())
     }
 
     async fn run(&self, path: &str, parts: &request::Parts, body: Body) -> Result<Response<Body>, V2Error> {
@@ -68,14 +68,14 @@ impl V2 {
         admitted.count_read(|| outcome.as_ref().map_or(0, |(event, _)| bodies::memory_of(event)));
         if !waits {
             let counted = outcome.as_ref().map(|_| began.elapsed()).map_err(|error| error.code.http_status());
-            self.handle.shared.metrics.v2_requests.count(&method, counted);
+            self.handle.metrics().v2_requests.count(&method, counted);
         }
         outcome.map(|(event, memory)| self.event_response(event, memory, no_value_on_success))
     }
 
     /// Runs a request that is not a watch, and reserves the memory of its response.
     async fn run_request(&self, request: V2Request, account: &Account) -> Result<(Arc<Event>, Charge), V2Error> {
-        let overload = &self.handle.shared.sharing.overload;
+        let overload = self.handle.overload();
         if !matches!(request.method.as_str(), "GET" | "HEAD") {
             let event = self.handle.propose_v2(request).await?;
             let memory = overload.reserve(account, bodies::memory_of(&event)).await;
@@ -105,7 +105,7 @@ impl V2 {
         };
         let mut response = response::json(status, body);
         response.extensions_mut().insert(Finite);
-        response::with_indexes(response, index, &self.handle.shared.published.status.get())
+        response::with_indexes(response, index, &self.handle.status().get())
     }
 }
 

@@ -85,7 +85,7 @@ impl V2 {
             Method::PUT => self.update_member(id, &parts.headers, body).await,
             _ => self.remove_member(id).await,
         };
-        response::with_cluster_id(outcome.unwrap_or_else(|refusal| refusal), self.handle.shared.identity.cluster_id)
+        response::with_cluster_id(outcome.unwrap_or_else(|refusal| refusal), self.handle.cluster_id())
     }
 
     fn show_members(&self, id: &str) -> Response<Body> {
@@ -96,7 +96,7 @@ impl V2 {
                 sorted.sort_by_key(|member| member.id);
                 response::go_json(&MemberList { members: sorted.into_iter().map(MemberObject::from).collect() })
             }
-            "leader" => match members.get(self.handle.shared.published.status.get().leader) {
+            "leader" => match members.get(self.handle.status().get().leader) {
                 Some(leader) => response::go_json(&MemberObject::from(leader)),
                 None => return response::message(StatusCode::SERVICE_UNAVAILABLE, "During election"),
             },
@@ -143,7 +143,7 @@ impl V2 {
         text: &str,
     ) -> Result<(), Response<Body>> {
         let change = cluster::change(&self.handle, kind, id, context);
-        let changed = tokio::time::timeout(self.handle.shared.settings.limits.request_timeout, change).await;
+        let changed = tokio::time::timeout(self.handle.limits().request_timeout, change).await;
         let Ok(changed) = changed else { return Err(internal()) };
         changed.map(|_| ()).map_err(|failure| match failure {
             Failure::Client(ClientError::PeerURLExist) => {

@@ -75,8 +75,7 @@ impl V2 {
         let account = &peer_of(&parts.extensions).account;
         let mut incoming = IncomingRequest::new(account);
         let body = bodies::read(&parts.method, body, &mut incoming).await.ok();
-        let Some(body) = body.filter(|_| self.handle.shared.sharing.rules.exceeded_connections(account).is_none())
-        else {
+        let Some(body) = body.filter(|_| self.handle.rules().exceeded_connections(account).is_none()) else {
             return self.refuse();
         };
         match path.as_str() {
@@ -98,7 +97,7 @@ impl V2 {
     }
 
     fn refuse(&self) -> Response<Body> {
-        self.handle.shared.metrics.overload_refused.inc();
+        self.handle.metrics().overload_refused.inc();
         too_many_requests()
     }
 
@@ -121,7 +120,7 @@ fn login_of<'a>(parts: &request::Parts, name: &'a str, password: &'a str) -> acc
 /// The name of such a caller, which is empty while authentication is off. `None` if it lacks the privilege.
 pub async fn authorized_user(handle: &MemberHandle, privilege: Privilege, parts: &request::Parts) -> Option<String> {
     access::required::authentication_on(handle, peer_of(&parts.extensions).remote).await.ok()?;
-    if !handle.shared.auth.guard.is_enabled() {
+    if !handle.guard().is_enabled() {
         return Some(String::new());
     }
     if let Some((name, password)) = auth::basic_credentials(&parts.headers) {

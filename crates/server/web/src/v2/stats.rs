@@ -115,7 +115,7 @@ impl V2 {
     }
 
     fn self_stats(&self) -> String {
-        let node = self.handle.shared.published.status.get();
+        let node = self.handle.status().get();
         self.stats.led_by(node.leader);
         let inner = self.stats.lock();
         let now = Instant::now();
@@ -124,7 +124,7 @@ impl V2 {
         let (since, at) = inner.led_since;
         response::go_json(&SelfStats {
             name: self.stats.name.clone(),
-            id: format!("{:x}", self.handle.shared.identity.member_id),
+            id: format!("{:x}", self.handle.member_id()),
             state: if node.role == Role::Leader { "StateLeader" } else { "StateFollower" },
             start_time: rfc3339(self.stats.started),
             leader_info: LeaderInfo {
@@ -143,11 +143,11 @@ impl V2 {
 
     /// `None` if another member leads.
     fn leader_stats(&self) -> Option<String> {
-        let node = self.handle.shared.published.status.get();
+        let node = self.handle.status().get();
         if node.role != Role::Leader {
             return None;
         }
-        let own = self.handle.shared.identity.member_id;
+        let own = self.handle.member_id();
         let members = self.handle.view().members().clone();
         let inner = self.stats.lock();
         let follower =

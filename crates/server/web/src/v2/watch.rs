@@ -16,10 +16,10 @@ use member::v2::WatchRequest;
 impl V2 {
     /// Starts a watch and sends the headers at once. The watch ends if v3 authentication no longer permits it.
     pub(super) async fn watch(&self, request: WatchRequest, caller: request::Parts) -> Result<Response<Body>, V2Error> {
-        let (peer, sharing) = (peer_of(&caller.extensions), &self.handle.shared.sharing);
+        let peer = peer_of(&caller.extensions);
         let id = Credentials::presented(&caller.headers, &caller.extensions).caller_id(&self.handle, peer.remote);
-        let mut counted = sharing.overload.watchers_of(&id, &peer.account);
-        if counted.try_add(request.path.len(), sharing.rules.count_max(&id, |limit| limit.watchers)).is_err() {
+        let mut counted = self.handle.overload().watchers_of(&id, &peer.account);
+        if counted.try_add(request.path.len(), self.handle.rules().count_max(&id, |limit| limit.watchers)).is_err() {
             return Ok(self.refuse());
         }
         let watcher = self.handle.watch_v2(request).await?;
@@ -33,13 +33,13 @@ impl V2 {
             is_authorized(&handle, &table::V2_KEYS, &caller).await.then_some(())?;
             let peer = peer_of(&caller.extensions);
             // With the previous value.
-            let memory = handle.shared.sharing.overload.reserve(&peer.account, 2 * bodies::memory_of(&event)).await;
+            let memory = handle.overload().reserve(&peer.account, 2 * bodies::memory_of(&event)).await;
             // One chunk, as clients expect. Its TTL is the one at the time of the event.
             let mut line = event.to_json(KEYS_PREFIX, None);
             line.push(b'\n');
             Some((Ok::<_, Infallible>(Arc::new(memory).attach(line.into())), (watcher, handle, caller, counted)))
         });
         let response = response::json(StatusCode::OK, Body::from_stream(events));
-        Ok(response::with_indexes(response, index, &self.handle.shared.published.status.get()))
+        Ok(response::with_indexes(response, index, &self.handle.status().get()))
     }
 }

@@ -43,7 +43,7 @@ pub fn serve(
     let credentials = Credentials::shown(&headers, &extensions);
     let admitted =
         HeaderChecks { any: admit_headers(&handle, &headers), linearizable: admit_linearizable(&handle, &headers) };
-    match framing::read(body, handle.shared.settings.limits.receive_bytes_max()) {
+    match framing::read(body, handle.limits().receive_bytes_max()) {
         Reading::Complete(request) => respond(handle, credentials, admitted, request, call),
         Reading::Pending(request) => Box::pin(async move {
             match request.await {
@@ -132,12 +132,12 @@ async fn prepare(
     let mut in_progress = RangeInProgress { handle, request, began, call, waits: Waits::default() };
     let outcome = open::open(origin, request, &mut in_progress.waits).await.and_then(EncodedResponse::of);
     let (took, waited) = in_progress.finish();
-    handle.shared.metrics.requests.observe(Op::Range, outcome.is_ok(), took);
-    if took - waited > handle.shared.settings.limits.slow_apply {
+    handle.metrics().requests.observe(Op::Range, outcome.is_ok(), took);
+    if took - waited > handle.limits().slow_apply {
         log_slow(handle, call, request, began + waited, took - waited, &outcome);
     }
     let mut ready = outcome?;
-    if handle.shared.settings.limits.is_logged(took) {
+    if handle.limits().is_logged(took) {
         ready.details = Some(Box::new(ready.details_of(request)));
     }
     Ok((ready, admitted))
@@ -151,12 +151,12 @@ fn log_slow(
     took: Duration,
     outcome: &Result<EncodedResponse, Failure>,
 ) {
-    handle.shared.metrics.slow_apply.inc();
+    handle.metrics().slow_apply.inc();
     let error = outcome.as_ref().err().map(ToString::to_string);
     let response = outcome.as_ref().map(|ready| request_text::of_range(ready.found.size.keys, ready.len));
     lines::apply_took_too_long(&SlowApply {
         took,
-        expected: handle.shared.settings.limits.slow_apply,
+        expected: handle.limits().slow_apply,
         prefix: "read-only range ",
         request: &request_text::range(request),
         response: &response.unwrap_or_default(),
@@ -166,7 +166,7 @@ fn log_slow(
     let read_index_wait =
         |ready: &EncodedResponse| if request.serializable { Duration::ZERO } else { ready.began.duration_since(began) };
     if let Ok(ready) = outcome
-        && let Some(slow) = handle.shared.settings.limits.slow(took, read_index_wait(ready))
+        && let Some(slow) = handle.limits().slow(took, read_index_wait(ready))
     {
         slow.log_range(request, ready.found.size.keys, ready.found.revision);
     }

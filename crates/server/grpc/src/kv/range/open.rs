@@ -65,7 +65,7 @@ pub async fn open(origin: Origin<'_>, request: &RangeRequest, waits: &mut Waits)
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let size = {
         let began = Instant::now();
-        let query = kv::query(request, handle.shared.identity.version);
+        let query = kv::query(request, handle.version());
         let attempt = if is_small(view.kv(), &query) {
             open_small(origin, view.kv(), &query)
         } else {
@@ -150,13 +150,13 @@ async fn open_large(
     let Origin { handle, credentials, .. } = origin;
     let caller = origin.caller();
     loop {
-        let mut query = kv::query(request, handle.shared.identity.version);
+        let mut query = kv::query(request, handle.version());
         let mut memory = waits.exclude(origin.reserve(size.memory(&query))).await?;
         let view = handle.view();
         credentials.range(handle, &view, &request.key, &request.range_end).await?;
         let began = Instant::now();
         let (keys, is_long_scan) = (view.kv().clone(), is_long_scan(view.kv(), &query));
-        let shared = handle.shared.clone();
+        let shared = handle.shared().clone();
         let owner = caller.clone();
         let open = move || {
             let sort_memory = reserve_for_sort(&keys, &mut query, memory.account());
@@ -167,7 +167,7 @@ async fn open_large(
             }
             let unread_bytes = found.size.bytes;
             let reads_now = (memory.bytes() > 0 || memory.account().has_room())
-                && unread_bytes <= shared.sharing.overload.batch_bytes_max(found.size.record_bytes());
+                && unread_bytes <= shared.overload().batch_bytes_max(found.size.record_bytes());
             let parts =
                 Vec::from_iter((unread_bytes > 0).then_some(Part::Open { range, unread_bytes, may_move: true }));
             let mut batches = Box::new(Batches::new(parts, shared, owner, memory.account()));
@@ -178,7 +178,7 @@ async fn open_large(
             }
             Ok(Attempt::Opened(Keys::Large(batches), found))
         };
-        let overload = &handle.shared.sharing.overload;
+        let overload = handle.overload();
         let attempt = if is_long_scan { &overload.scanners } else { &overload.readers }.run(&caller, open).await?;
         let outcome = conclude(handle, &view, began, attempt)?;
         size = outcome.as_ref().map_or_else(|size| *size, |opened| opened.found.size);
@@ -203,8 +203,8 @@ fn conclude(
         Ok(Attempt::Opened(keys, found)) => Ok((keys, found)),
         Err(error) => Err(error),
     };
-    handle.shared.metrics.ranges_run.inc();
-    handle.shared.metrics.ranges.observe(Op::Range, keys.is_ok(), began.elapsed());
+    handle.metrics().ranges_run.inc();
+    handle.metrics().ranges.observe(Op::Range, keys.is_ok(), began.elapsed());
     let (keys, found) = keys?;
     Ok(Ok(Opened { header: handle.header(view, found.revision), keys, found, began }))
 }

@@ -276,8 +276,7 @@ impl V2 {
     /// Hashes a password with bcrypt.
     async fn hash(&self, password: String) -> Result<String, Failure> {
         let failed = |why: &str| Failure::Tree(member::v2::internal(why));
-        let encoded =
-            self.handle.shared.auth.passwords.hash(password, None).await.map_err(|error| failed(error.text()))?;
+        let encoded = self.handle.passwords().hash(password, None).await.map_err(|error| failed(error.text()))?;
         let bytes = STANDARD.decode(encoded).map_err(|_| failed("the password could not be hashed"))?;
         Ok(state::v2::text(&bytes))
     }
@@ -296,7 +295,7 @@ impl V2 {
                 response::json(status, body)
             }
         });
-        response::with_cluster_id(response, self.handle.shared.identity.cluster_id)
+        response::with_cluster_id(response, self.handle.cluster_id())
     }
 }
 

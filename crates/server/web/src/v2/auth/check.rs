@@ -61,13 +61,13 @@ impl V2 {
         let Some((name, password)) = parse_basic(&credentials) else { return Caller::Invalid };
         let login = crate::v2::login_of(parts, &name, &password);
         let Some(user) = self.stored_user(&name) else {
-            self.handle.shared.auth.passwords.refuse(login).await;
+            self.handle.passwords().refuse(login).await;
             return Caller::Invalid;
         };
         let hash = user.password.clone().into_bytes().into();
         let stored =
             state::auth::User::new(authpb::User { name: name.clone().into(), password: hash, ..Default::default() });
-        match self.handle.shared.auth.passwords.verify(login, &stored).await {
+        match self.handle.passwords().verify(login, &stored).await {
             Ok(()) => {
                 audited::set_user(parts, &name);
                 Caller::Known(user)
