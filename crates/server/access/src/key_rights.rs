@@ -6,9 +6,9 @@
 
 use super::credentials::Credentials;
 use admission::request::KvRequest;
+use admission::write::Write;
 use bytes::Bytes;
 use member::handle::MemberHandle;
-use member::usage::write::Write;
 use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{RangeRequest, TxnRequest, WatchCreateRequest};

@@ -2,13 +2,13 @@
 //! members that run etcd don't know these quotas and would get a different state.
 
 use super::Credentials;
+use admission::reservations::Reservation;
 use admission::rules::PrefixQuota;
 use admission::shortages::Cause;
+use admission::write::Write;
 use bytes::Bytes;
 use member::failure::Failure;
 use member::handle::MemberHandle;
-use member::usage::reservations::Reservation;
-use member::usage::write::Write;
 use std::collections::BTreeMap;
 use std::time::Instant;
 

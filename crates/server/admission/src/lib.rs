@@ -1,5 +1,5 @@
-//! Keeps one caller from hurting the others (docs/overload.md): the memory budget, fair shares, and the limits that
-//! operators set at run time. The services decide where a request passes them (`grpc/kv`).
+//! Keeps one caller from hurting the others (docs/overload.md): the memory budget, fair shares, and the limits and
+//! quotas that operators set at run time. The services decide where a request passes them (`grpc/kv`).
 //!
 //! Nothing here is replicated or changes what is applied. A small request takes no lock unless a limit is set or many
 //! requests are in progress.
@@ -11,6 +11,7 @@ pub mod limiter;
 pub mod prefix_map;
 pub mod readers;
 pub mod request;
+pub mod reservations;
 pub mod rules;
 pub mod semaphore;
 pub mod shortages;
@@ -18,6 +19,7 @@ pub mod snapshot_pace;
 mod values;
 pub mod window;
 mod window_scale;
+pub mod write;
 
 use self::holdings::LeaseOwners;
 use self::readers::BulkReaders;

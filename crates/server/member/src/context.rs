@@ -10,9 +10,9 @@ use crate::monitor::gauges::Gauges;
 use crate::pins::Pins;
 use crate::replies::PendingReplies;
 use crate::usage::Accounting;
-use crate::usage::reservations::Reservations;
 use crate::watch::hub::Hubs;
 use admission::Overload;
+use admission::reservations::Reservations;
 use admission::rules::SharedRules;
 use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use config::{ChecksConfig, Config, Gates};
@@ -161,7 +161,7 @@ impl MemberContext {
 
     /// The space that writes in progress hold within the quotas on prefixes.
     pub fn reservations(&self) -> &Arc<Reservations> {
-        &self.sharing.accounting.reservations
+        &self.sharing.reservations
     }
 
     pub fn hubs(&self) -> &Hubs {
@@ -330,6 +330,7 @@ impl Authentication {
 pub(crate) struct Sharing {
     pub overload: Overload,
     pub rules: Arc<SharedRules>,
+    reservations: Arc<Reservations>,
     pub accounting: Accounting,
 }
 
@@ -344,7 +345,12 @@ impl Sharing {
             }
             outcome => outcome.map_err(io::Error::other)?,
         }
-        Ok(Sharing { overload, rules, accounting: Accounting::new(config.prefix_metrics) })
+        Ok(Sharing {
+            overload,
+            rules,
+            reservations: Arc::default(),
+            accounting: Accounting::new(config.prefix_metrics),
+        })
     }
 }
 

@@ -1,13 +1,11 @@
-//! Accounts for the use of space: reports and metrics by prefix, and quotas on prefixes.
+//! Accounts for the use of space: reports and metrics by prefix.
 //!
 //! Keys, bytes and writes come from the key index of a published view, so nothing here runs in the applier, and a write
-//! does no work here unless there are quotas.
+//! does no work here.
 
 mod metrics;
 mod report;
-pub mod reservations;
 mod window;
-pub mod write;
 
 use super::context::MemberContext;
 use super::failure::Failure;
@@ -25,7 +23,6 @@ pub struct Accounting {
     /// Reports are made one at a time, so that they take at most one core.
     report_turn: Arc<Semaphore>,
     metrics: metrics::MetricsCache,
-    pub reservations: Arc<reservations::Reservations>,
 }
 
 impl Accounting {
@@ -34,7 +31,6 @@ impl Accounting {
             window: window::WriteWindow::default(),
             report_turn: Arc::new(Semaphore::new(1)),
             metrics: metrics::MetricsCache::new(metrics),
-            reservations: Arc::default(),
         }
     }
 }

@@ -7,9 +7,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::write::{self, KeySpan, Space, Write};
-use admission::request::KvRequest;
-use admission::rules::PrefixQuota;
+use crate::request::KvRequest;
+use crate::rules::PrefixQuota;
+use crate::write::{self, KeySpan, Space, Write};
 use bytes::Bytes;
 use mvcc::{Image, View};
 use nonpoison::{Mutex, MutexGuard};

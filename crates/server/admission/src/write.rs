@@ -1,6 +1,6 @@
 //! What a put or a transaction may add to a prefix, and what it frees there.
 
-use admission::rules::is_limit_key;
+use crate::rules::is_limit_key;
 use bytes::Bytes;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
