@@ -1,4 +1,5 @@
-//! Records what each caller does: the figures of `etcdctl top`, the slow requests, and the audit log.
+//! Records what each caller does: the figures of `etcdctl top`, the slow requests, and the audit log. [`usage`] reports
+//! how much each prefix holds, and how often it is written and watched.
 //!
 //! Each interface wraps a call into an [`Observed`], but only if [`Recorder::is_wanted`]: while the audit log is off and
 //! nobody asks for the figures, a unary call costs nothing here.
@@ -7,6 +8,7 @@ pub mod audit_log;
 pub mod describe;
 mod observed;
 pub mod top;
+pub mod usage;
 
 pub use observed::{Ending, Observed, Origin};
 

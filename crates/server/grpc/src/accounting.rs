@@ -1,10 +1,11 @@
 //! The Accounting service.
 
 use crate::call::admission::admit;
+use activity::usage::{Accounting, ReportRequest};
 use member::failure::status;
 use member::handle::MemberHandle;
-use member::usage::ReportRequest;
 use proto::quoratepb::{UsageRequest, UsageResponse};
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 /// The number of rows if the request names none.
@@ -13,6 +14,7 @@ const ROWS_MAX: usize = 10_000;
 
 pub struct AccountingService {
     pub handle: MemberHandle,
+    pub accounting: Arc<Accounting>,
 }
 
 impl AccountingService {
@@ -29,7 +31,7 @@ impl AccountingService {
         let (key, range_end) = mvcc::prefix::range(&prefix);
         credentials.range(handle, &handle.view(), key, &range_end).await.map_err(status)?;
         let request = ReportRequest { prefix: prefix.clone(), depth, rows_max, counts_history: true };
-        let report = handle.shared().clone().usage_report(request).await?;
+        let report = self.accounting.clone().report(request).await?;
         // The report is of a newer view, in which the permission may be gone.
         let view = handle.view();
         credentials.range(handle, &view, key, &range_end).await.map_err(status)?;

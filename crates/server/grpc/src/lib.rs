@@ -29,6 +29,7 @@ use self::call::deadline::{self, Deadline};
 use self::call::lifecycle::{Call, CallContext};
 use self::call::{RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
 use ::activity::Recorder;
+use ::activity::usage::Accounting;
 use diagnosis_driver::Doctor;
 use httpserver::{ConnectionState, MessageDecoder, strip_gzip_encoding};
 use member::handle::MemberHandle;
@@ -62,6 +63,7 @@ impl Services {
     pub fn new(
         handle: &MemberHandle,
         recorder: &Arc<Recorder>,
+        accounting: &Arc<Accounting>,
         doctor: &Arc<Doctor>,
         autopilot: &Arc<autopilot_driver::AutopilotDriver>,
         tracer: Option<Arc<Tracer>>,
@@ -76,7 +78,10 @@ impl Services {
             archive: Arc::new(maintenance::archive::ArchiveService { handle: handle.clone() }),
             cluster: Arc::new(cluster::ClusterService { handle: handle.clone() }),
             auth: Arc::new(auth::AuthService { handle: handle.clone() }),
-            accounting: Arc::new(accounting::AccountingService { handle: handle.clone() }),
+            accounting: Arc::new(accounting::AccountingService {
+                handle: handle.clone(),
+                accounting: accounting.clone(),
+            }),
             search: Arc::new(search::SearchService { handle: handle.clone() }),
             activity: Arc::new(activity::ActivityService { recorder: recorder.clone() }),
             autopilot: Arc::new(autopilot::AutopilotService {

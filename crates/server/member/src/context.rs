@@ -9,7 +9,6 @@ use crate::limits::Limits;
 use crate::monitor::gauges::Gauges;
 use crate::pins::Pins;
 use crate::replies::PendingReplies;
-use crate::usage::Accounting;
 use crate::watch::hub::Hubs;
 use admission::Overload;
 use admission::reservations::Reservations;
@@ -331,7 +330,6 @@ pub(crate) struct Sharing {
     pub overload: Overload,
     pub rules: Arc<SharedRules>,
     reservations: Arc<Reservations>,
-    pub accounting: Accounting,
 }
 
 impl Sharing {
@@ -345,12 +343,7 @@ impl Sharing {
             }
             outcome => outcome.map_err(io::Error::other)?,
         }
-        Ok(Sharing {
-            overload,
-            rules,
-            reservations: Arc::default(),
-            accounting: Accounting::new(config.prefix_metrics),
-        })
+        Ok(Sharing { overload, rules, reservations: Arc::default() })
     }
 }
 

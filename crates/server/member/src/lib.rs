@@ -31,7 +31,6 @@ pub mod replies;
 pub mod snapshots;
 pub mod start;
 pub mod startup;
-pub mod usage;
 pub mod v2;
 pub mod watch;
 

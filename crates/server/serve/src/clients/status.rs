@@ -2,6 +2,7 @@
 
 use crate::join::other_clusters::identity_of;
 use activity::Activity;
+use activity::usage::Accounting;
 use autopilot::readiness::Unchecked;
 use diagnosis_driver::Doctor;
 use grpc::leader::UnreachableLeader;
@@ -29,6 +30,7 @@ pub struct MemberStatus {
     pub handle: MemberHandle,
     pub metrics: Arc<Metrics>,
     pub activity: Arc<Activity>,
+    pub accounting: Arc<Accounting>,
     pub doctor: Arc<Doctor>,
     pub autopilot: Arc<autopilot_driver::AutopilotDriver>,
 }
@@ -114,7 +116,7 @@ impl Status for MemberStatus {
     fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
             let findings = tokio::time::timeout(FINDINGS_WAIT_MAX, self.doctor.facts(FINDINGS_AGE_MAX));
-            let _late = tokio::join!(findings, self.handle.shared().clone().refresh_prefix_metrics());
+            let _late = tokio::join!(findings, self.accounting.clone().refresh_prefix_metrics());
         })
     }
 
@@ -200,8 +202,8 @@ impl MemberStatus {
             members: view.members().iter().map(|member| member.id).collect(),
             alarms: view.alarms().all().iter().filter_map(alarm).collect(),
             gates: Some(handle.gates().clone()),
-            prefixes: Some(handle.prefix_metrics()),
-            callers: Some(CallerMetrics(if handle.shows_prefixes() { holdings } else { Vec::new() })),
+            prefixes: Some(self.accounting.prefix_metrics()),
+            callers: Some(CallerMetrics(if self.accounting.shows_prefixes() { holdings } else { Vec::new() })),
             autopilot: Some(self.autopilot.scrape()),
             diagnosis: self.doctor.last_facts().map(|facts| DiagnosisScrape {
                 diagnosis: diagnosis::diagnose(&facts),

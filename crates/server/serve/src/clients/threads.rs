@@ -3,6 +3,7 @@
 use super::listen::{self, Assigned, ConnectionSettings, ListenerRoutes};
 use super::status::MemberStatus;
 use crate::clients::Routes;
+use activity::usage::Accounting;
 use activity::{Activity, Recorder};
 use config::Config;
 use diagnosis_driver::Doctor;
@@ -43,6 +44,7 @@ pub struct HttpServices {
     pub metrics: Arc<Metrics>,
     pub config: Arc<Config>,
     pub activity: Arc<Activity>,
+    pub accounting: Arc<Accounting>,
     pub doctor: Arc<Doctor>,
     pub autopilot: Arc<autopilot_driver::AutopilotDriver>,
     /// Only if the v2 API is served.
@@ -163,13 +165,15 @@ impl HttpServices {
                 handle: handle.clone(),
                 metrics: self.metrics.clone(),
                 activity: self.activity.clone(),
+                accounting: self.accounting.clone(),
                 doctor: self.doctor.clone(),
                 autopilot: self.autopilot.clone(),
             })
         };
         let metrics = || self.metrics.clone();
         let recorder = Recorder::new(&self.activity, handle);
-        let services = Services::new(handle, &recorder, &self.doctor, &self.autopilot, self.tracer.clone());
+        let services =
+            Services::new(handle, &recorder, &self.accounting, &self.doctor, &self.autopilot, self.tracer.clone());
         let gateway = self.config.grpc_gateway.then(|| Gateway::new(&services, handle));
         let v2 = self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, v2_stats.clone()));
         let debug = Some(DebugPages::new(handle, self.args.clone(), self.config.has_profiles()));

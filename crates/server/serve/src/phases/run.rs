@@ -59,7 +59,7 @@ pub(super) async fn until_end(
         let shared = &member.shared;
         lines::published(config, shared.member_id(), shared.cluster_id(), config.request_timeout());
         lines::ready();
-        tokio::spawn(shared.clone().sample_revisions());
+        tokio::spawn(threads.accounting.clone().sample_revisions());
         accept(listeners.clients)?;
         lines::grpc_status("", "SERVING", "started to serve");
         service_manager::ready();

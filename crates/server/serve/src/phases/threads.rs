@@ -4,6 +4,7 @@ use super::prepare::Prepared;
 use super::{Ended, ServeError};
 use crate::clients::threads::{ClientThreads, HttpServices};
 use crate::peers::{self, PeerSetup, PeerThread, Running};
+use activity::usage::Accounting;
 use autopilot_driver::AutopilotDriver;
 use config::{Config, processors};
 use datadir::boot::BootedMember;
@@ -30,6 +31,7 @@ pub(super) struct Threads {
     /// Its replies arrive on the thread of the peer protocol.
     pub handle: MemberHandle,
     pub limits: ConnectionLimits,
+    pub accounting: Arc<Accounting>,
     pub doctor: Arc<Doctor>,
 }
 
@@ -97,9 +99,11 @@ impl Threads {
         let certificates = Certificates { files: security.certificate_files, of_clients, of_peers: acceptor };
         let doctor = Doctor::new(config, &member.shared, activity, certificates, *is_forced);
         let autopilot = AutopilotDriver::new(config, &member.shared, doctor.conflicts.clone(), doctor.size.clone());
+        let accounting = Accounting::new(&member.shared, config.prefix_metrics);
         let http = HttpServices {
             console: security.console.map(|tls| console::Shared::new(config, tls)),
             activity: activity.clone(),
+            accounting: accounting.clone(),
             doctor: doctor.clone(),
             autopilot: autopilot.clone(),
             metrics: metrics.clone(),
@@ -129,7 +133,7 @@ impl Threads {
         peers.transport().spawn(Box::pin(member::archiver::cluster_watch::run(handle.clone())));
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
         lines::now_serving(config, member.shared.member_id());
-        Ok(Threads { member, clients, peers, handle, limits, doctor })
+        Ok(Threads { member, clients, peers, handle, limits, accounting, doctor })
     }
 
     /// `runtime` has the listeners.

@@ -1,8 +1,8 @@
 //! The metrics of the largest prefixes and the fullest quotas. They are computed when the page is requested, but on
 //! another thread. The longer that takes, the less often it is done, because anyone may request the page.
 
+use super::Accounting;
 use super::report::{self, ReportRequest};
-use crate::context::MemberContext;
 use bytes::Bytes;
 use config::{PrefixMetricsConfig, ShowPrefixes};
 use nonpoison::Mutex;
@@ -32,17 +32,17 @@ impl MetricsCache {
     }
 }
 
-impl MemberContext {
-    /// Computes the values of [`MemberContext::prefix_metrics`] if they are stale.
+impl Accounting {
+    /// Computes the values of [`Accounting::prefix_metrics`] if they are stale.
     pub async fn refresh_prefix_metrics(self: Arc<Self>) {
-        let Ok(mut stale_at) = self.sharing.accounting.metrics.stale_at.clone().try_lock_owned() else { return };
+        let Ok(mut stale_at) = self.metrics.stale_at.clone().try_lock_owned() else { return };
         if Instant::now() < *stale_at {
             return;
         }
         let computing = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
             let values = self.compute_prefix_metrics();
-            *self.sharing.accounting.metrics.values.lock() = values;
+            *self.metrics.values.lock() = values;
             *stale_at = began + began.elapsed() * REUSE_FACTOR;
         });
         let _late = tokio::time::timeout(WAIT_MAX, computing).await;
@@ -50,7 +50,7 @@ impl MemberContext {
 
     /// The values of the last computation, without names if these must not be shown now.
     pub fn prefix_metrics(&self) -> PrefixMetrics {
-        let values = self.sharing.accounting.metrics.values.lock();
+        let values = self.metrics.values.lock();
         if self.shows_prefixes() {
             return values.clone();
         }
@@ -59,10 +59,10 @@ impl MemberContext {
 
     /// Whether the metrics page, which is open to all, may name prefixes and callers.
     pub fn shows_prefixes(&self) -> bool {
-        match self.sharing.accounting.metrics.config.show {
+        match self.metrics.config.show {
             ShowPrefixes::Always => true,
             ShowPrefixes::Never => false,
-            ShowPrefixes::WithoutUsers => !self.published.reader.view().auth().is_enabled(),
+            ShowPrefixes::WithoutUsers => !self.member.view().auth().is_enabled(),
         }
     }
 
@@ -76,7 +76,7 @@ impl MemberContext {
     }
 
     fn prefix_series(&self) -> Vec<PrefixSeries> {
-        let depth = self.sharing.accounting.metrics.config.depth;
+        let depth = self.metrics.config.depth;
         let request = ReportRequest { prefix: Bytes::new(), depth, rows_max: SERIES_MAX, counts_history: false };
         let report = report::make(self, &request, &BTreeMap::new());
         let seconds = report.window.as_secs_f64();
@@ -93,8 +93,8 @@ impl MemberContext {
 
     /// A quota of zero has no series: it closes a prefix on purpose.
     fn quota_series(&self) -> Vec<QuotaSeries> {
-        let (view, mut series) = (self.published.reader.view(), Vec::new());
-        for (prefix, quota) in self.sharing.rules.current().quotas.iter() {
+        let (view, mut series) = (self.member.view(), Vec::new());
+        for (prefix, quota) in self.member.rules().current().quotas.iter() {
             let usage = view.usage(prefix);
             for (resource, used, limit) in [("keys", usage.keys, quota.keys), ("bytes", usage.bytes, quota.bytes)] {
                 if let Some(limit @ 1..) = limit {

@@ -1,6 +1,6 @@
 //! A report on a prefix: the rows of the key index, joined with watchers and quotas.
 
-use crate::context::MemberContext;
+use super::Accounting;
 use admission::rules::PrefixQuota;
 use bytes::Bytes;
 use mvcc::prefix::{self, LEVEL_BYTES_MAX};
@@ -30,11 +30,11 @@ pub struct Report {
 }
 
 /// Reports on the newest view. May visit every key, so it is not for a client thread.
-pub fn make(member: &MemberContext, request: &ReportRequest, quotas: &BTreeMap<Bytes, PrefixQuota>) -> Report {
-    let mut watched = member.hubs.watched_prefixes(&request.prefix);
+pub fn make(accounting: &Accounting, request: &ReportRequest, quotas: &BTreeMap<Bytes, PrefixQuota>) -> Report {
+    let mut watched = accounting.member.hubs().watched_prefixes(&request.prefix);
     watched.sort_unstable();
-    let view = member.published.reader.view();
-    let start = member.sharing.accounting.window.start(view.compact_revision());
+    let view = accounting.member.view();
+    let start = accounting.window.start(view.compact_revision());
     let (window, writes_after) =
         start.map_or((Duration::ZERO, view.revision()), |(time, revision)| (time.elapsed(), revision));
     let query = UsageQuery { prefix: &request.prefix, depth: request.depth, rows_max: request.rows_max, writes_after };
