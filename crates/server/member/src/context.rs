@@ -37,7 +37,7 @@ pub struct MemberContext {
     pub(crate) published: Published,
     pub(crate) auth: Authentication,
     pub(crate) sharing: Sharing,
-    pub(crate) hubs: Hubs,
+    pub(crate) hubs: Arc<Hubs>,
     pub(crate) granted_locks: GrantedLocks,
     pub(crate) forwarding: Forwarding,
     pub(crate) metrics: Arc<Metrics>,
@@ -163,7 +163,7 @@ impl MemberContext {
         &self.sharing.reservations
     }
 
-    pub fn hubs(&self) -> &Hubs {
+    pub fn hubs(&self) -> &Arc<Hubs> {
         &self.hubs
     }
 

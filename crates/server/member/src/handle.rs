@@ -12,7 +12,7 @@ use super::watch::key_watchers::KeyWatchers;
 use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
 use config::Gate;
-use futures_util::future::Either;
+use futures_util::future::{Either, TryFutureExt};
 use integrity::RequestKind;
 use node::loops::ApplierMessage;
 use node::{Event, NodeResponse, Proposal, ProposalKind, Ticket};
@@ -27,7 +27,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::metrics::Op;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
 
 /// Election timeouts without a leader after which streams that require one are cancelled.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
@@ -347,14 +346,8 @@ fn encode<R: EntryRequest>(id: Ticket, caller: Caller, fill: impl FnOnce(&mut R)
 }
 
 /// Runs blocking work on a thread for disk reads; skips it if the caller gives up before its turn.
-pub async fn on_reader_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
-    struct AbortOnDrop(AbortHandle);
-    impl Drop for AbortOnDrop {
-        fn drop(&mut self) {
-            self.0.abort();
-        }
-    }
-    let task = tokio::task::spawn_blocking(work);
-    let _abort = AbortOnDrop(task.abort_handle());
-    task.await.map_err(|_| Failure::Client(ClientError::Stopped))
+pub fn on_reader_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = Result<T, Failure>> {
+    runtime::run_blocking(work).map_err(|_| Failure::Client(ClientError::Stopped))
 }

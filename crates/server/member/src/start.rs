@@ -14,7 +14,7 @@ use super::monitor::gauges::Gauges;
 use super::replies::PendingReplies;
 use super::startup::options;
 use super::watch::feeds::Feeds;
-use super::watch::hub::Hubs;
+use super::watch::hub::{HubLinks, Hubs};
 use crate::monitor::v2_stats::V2Stats;
 use crate::snapshots::{SendSettings, SnapshotTimeout};
 use ::peer::{Dialing, Transport};
@@ -22,6 +22,7 @@ use admission::snapshot_pace::SnapshotPace;
 use auth::TokenOptions;
 use config::Config;
 use datadir::boot::BootedMember;
+use mvcc::watch::HubConfig;
 use node::Event;
 use node::loops::ApplierMessage;
 use runtime::clock::Clock;
@@ -170,14 +171,23 @@ impl Member {
         let driver_combiner = driver_queue.combiner.clone();
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));
         let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
+        let settings = Settings::of(config, dialing.clone());
+        let fragment_bytes = settings.limits.receive_bytes_max();
+        let hubs = Hubs::new(HubLinks {
+            config: HubConfig { cluster_id, member_id, fragment_bytes, ..HubConfig::default() },
+            reader: reader.clone(),
+            guard: auth.guard.clone(),
+            metrics: metrics.clone(),
+            clock,
+        });
         let shared = Arc::new(MemberContext {
             identity: Identity { member_id, cluster_id, version },
-            forwarding: Forwarding::new(dialing.clone()),
-            settings: Settings::of(config, dialing),
+            forwarding: Forwarding::new(dialing),
+            settings,
             published: Published { reader, status, leader: leader_seen },
             auth,
             sharing,
-            hubs: Hubs::default(),
+            hubs,
             granted_locks: Default::default(),
             metrics,
             gauges,

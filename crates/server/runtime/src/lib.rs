@@ -13,7 +13,7 @@ pub use panics::{fatal, fatal_on_disk};
 use std::io;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use tokio::task::JoinError;
+use tokio::task::{AbortHandle, JoinError};
 
 /// Stands for "never" in sums with a point in time, which `Duration::MAX` would overflow.
 pub const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
@@ -29,6 +29,19 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
     let result = runtime.block_on(work);
     runtime.shutdown_background();
     Ok(result)
+}
+
+/// Runs work on a blocking thread of the present runtime; skips it if the caller gives up before its turn.
+pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+    struct AbortOnDrop(AbortHandle);
+    impl Drop for AbortOnDrop {
+        fn drop(&mut self) {
+            self.0.abort();
+        }
+    }
+    let task = tokio::task::spawn_blocking(work);
+    let _abort = AbortOnDrop(task.abort_handle());
+    task.await
 }
 
 /// Resolves only if the task panics. A task that ends regularly does so because the member ends.

@@ -3,8 +3,7 @@
 
 use super::feeds::{BATCHES_MAX, Delivery, FeedEnd};
 use super::key_watchers::KeyWatchers;
-use crate::context::MemberContext;
-use crate::handle::on_reader_thread;
+use auth::Guard;
 use bytes::Bytes;
 use memory_budget::{Account, CallerId, Charge};
 use mvcc::View;
@@ -14,10 +13,12 @@ use mvcc::watch::{
 use nonpoison::Mutex;
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
+use state::{StateReader, StateView};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use telemetry::metrics::Metrics;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// The interval of the feeding task if no watcher wants progress notifications.
@@ -31,8 +32,7 @@ const WATCHERS_PER_LOCK: usize = 1024;
 #[derive(Clone)]
 pub struct WatchHub {
     inner: Arc<Mutex<Inner>>,
-    shared: Arc<MemberContext>,
-    clock: Clock,
+    hubs: Arc<Hubs>,
     progress_every: Duration,
     /// Wakes the feeding task after a watcher was added that reads history or wants progress notifications.
     feeder_wakeup: Arc<Notify>,
@@ -54,21 +54,30 @@ impl QueueMemory for QueueCharge {
     }
 }
 
+/// What the hubs need of their member.
+pub struct HubLinks {
+    pub config: HubConfig,
+    pub reader: StateReader,
+    /// Tells when permissions may have changed.
+    pub guard: Arc<Guard>,
+    pub metrics: Arc<Metrics>,
+    pub clock: Clock,
+}
+
 /// The hubs of all threads.
 pub struct Hubs {
+    links: HubLinks,
     all: Mutex<Vec<Weak<Mutex<Inner>>>>,
     /// A quarter of the CPUs never reads history, and so stays free for other calls.
     history_turns: Semaphore,
 }
 
-impl Default for Hubs {
-    fn default() -> Hubs {
-        let turns = (config::processors::available() * 3 / 4).max(1);
-        Hubs { all: Mutex::default(), history_turns: Semaphore::new(turns) }
-    }
-}
-
 impl Hubs {
+    pub fn new(links: HubLinks) -> Arc<Hubs> {
+        let turns = (config::processors::available() * 3 / 4).max(1);
+        Arc::new(Hubs { links, all: Mutex::default(), history_turns: Semaphore::new(turns) })
+    }
+
     /// Lets the other tasks of the thread run first.
     async fn turn_for_history(&self) -> Option<SemaphorePermit<'_>> {
         tokio::task::yield_now().await;
@@ -117,7 +126,7 @@ impl Hubs {
     }
 
     /// See [`Hub::begin_loads`]. Each load comes with the account of its stream.
-    pub(crate) fn begin_loads(&self) -> Vec<(mvcc::watch::EventsLoad, Account)> {
+    pub fn begin_loads(&self) -> Vec<(mvcc::watch::EventsLoad, Account)> {
         let (hubs, mut all) = (self.all.lock().clone(), Vec::new());
         for hub in hubs.iter().filter_map(Weak::upgrade) {
             let Inner { hub, accounts, .. } = &mut *hub.lock();
@@ -141,27 +150,28 @@ pub struct WatchStream {
 
 impl WatchHub {
     /// A hub that starts at the current state.
-    pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, route: Route) -> WatchHub {
-        let config = HubConfig {
-            cluster_id: shared.identity.cluster_id,
-            member_id: shared.identity.member_id,
-            fragment_bytes: shared.settings.limits.receive_bytes_max(),
-            ..HubConfig::default()
-        };
-        let hub = Hub::new(shared.published.reader.view().kv(), config, route);
+    pub fn new(hubs: &Arc<Hubs>, progress_every: Duration, route: Route) -> WatchHub {
+        let hub = Hub::new(hubs.links.reader.view().kv(), hubs.links.config, route);
         let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new(), accounts: HashMap::new() }));
-        shared.hubs.add(&inner);
-        WatchHub { inner, shared, clock, progress_every, feeder_wakeup: Arc::new(Notify::new()) }
+        hubs.add(&inner);
+        WatchHub { inner, hubs: hubs.clone(), progress_every, feeder_wakeup: Arc::new(Notify::new()) }
+    }
+
+    fn now(&self) -> Duration {
+        self.hubs.links.clock.now().monotonic
+    }
+
+    fn view(&self) -> StateView {
+        self.hubs.links.reader.view()
     }
 
     /// Opens a stream, whose queue is charged to this account.
     pub fn open(&self, caller: &CallerId, account: &Account) -> WatchStream {
         // Up to a tenth more, so that streams opened together do not send their progress notifications all at once.
-        let jitter =
-            self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
+        let jitter = self.progress_every.mul_f64(f64::from(self.now().subsec_nanos() % 1000) / 10_000.0);
         let woken = Arc::new(Notify::new());
         let mut inner = self.inner.lock();
-        let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
+        let id = inner.hub.open_stream(self.now(), self.progress_every + jitter);
         inner.hub.set_caller(id, CallerNumber(BuildHasherDefault::<DefaultHasher>::default().hash_one(caller)));
         inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
         inner.wakeups.insert(id, woken.clone());
@@ -172,14 +182,14 @@ impl WatchHub {
     /// Feeds the hub until the applier has ended.
     pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
         let signals = feed.signals();
-        let mut epochs = self.shared.auth.guard.epochs();
+        let mut epochs = self.hubs.links.guard.epochs();
         let mut has_delivered = false;
         loop {
             let (behind, tick) = {
                 let inner = self.inner.lock();
                 (inner.hub.needs_sync(), inner.hub.next_tick())
             };
-            let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.clock.now().monotonic));
+            let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.now()));
             if timeout.is_zero() {
                 self.tick();
             }
@@ -201,7 +211,7 @@ impl WatchHub {
                     self.deliver(delivery, &mut feed, &key_watchers).await;
                     has_delivered = true;
                 }
-                _turn = self.shared.hubs.turn_for_history(), if behind => {
+                _turn = self.hubs.turn_for_history(), if behind => {
                     self.serve_history();
                     has_delivered = false;
                 }
@@ -219,7 +229,7 @@ impl WatchHub {
         deliveries().for_each(|delivery| self.prepare(delivery, &mut cold, key_watchers));
         if !cold.is_empty() {
             // Whatever has not been loaded is read by this thread.
-            let _loaded = tokio::time::timeout(COLD_WAIT_MAX, on_reader_thread(|| cold.load())).await;
+            let _loaded = tokio::time::timeout(COLD_WAIT_MAX, runtime::run_blocking(|| cold.load())).await;
         }
         deliveries().for_each(|delivery| self.publish(delivery));
     }
@@ -237,24 +247,24 @@ impl WatchHub {
 
     /// Continues from history after a snapshot. Batches that are still in the feed are then known, and skipped.
     fn catch_up(&self) {
-        let view = self.shared.published.reader.view();
+        let view = self.view();
         self.inner.lock().hub.reset(view.kv());
         self.wake();
     }
 
     fn tick(&self) {
         let began = Instant::now();
-        let term = self.shared.published.reader.view().applied_entry().term;
+        let term = self.view().applied_entry().term;
         let mut inner = self.inner.lock();
         inner.hub.set_raft_term(term);
-        inner.hub.tick(self.clock.now().monotonic);
+        inner.hub.tick(self.now());
         drop(inner);
         self.wake();
-        self.shared.metrics.watch_progress.observe(began.elapsed());
+        self.hubs.links.metrics.watch_progress.observe(began.elapsed());
     }
 
     fn publish(&self, delivery: &Delivery) {
-        let term = self.shared.published.reader.view().applied_entry().term;
+        let term = self.view().applied_entry().term;
         let outcome = {
             let mut inner = self.inner.lock();
             inner.hub.set_raft_term(term);
@@ -277,7 +287,7 @@ impl WatchHub {
     }
 
     fn serve_history(&self) {
-        let view = self.shared.published.reader.view();
+        let view = self.view();
         let mut inner = self.inner.lock();
         if let Err(SyncError { stream, source }) = inner.hub.sync(view.kv()) {
             exit_unless_damage(&source);
@@ -318,7 +328,7 @@ impl WatchStream {
 
     /// Carries out a request.
     pub fn request(&self, request: &WatchRequest) {
-        let view = self.hub.shared.published.reader.view();
+        let view = self.hub.view();
         let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.request(self.id, request, view.kv().revision());
@@ -328,7 +338,7 @@ impl WatchStream {
 
     /// Rejects a request to create a watcher.
     pub fn refuse(&self, reason: &str) {
-        let view = self.hub.shared.published.reader.view();
+        let view = self.hub.view();
         let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.refuse(self.id, reason, view.kv().revision());
@@ -345,7 +355,7 @@ impl WatchStream {
 
     /// Cancels a watcher whose client has lost the permission.
     pub fn revoke(&self, watch_id: i64, reason: &str) {
-        let view = self.hub.shared.published.reader.view();
+        let view = self.hub.view();
         let mut inner = self.hub.inner.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.revoke(self.id, watch_id, reason, view.kv().revision());

@@ -15,7 +15,6 @@ use member::replies::{ReplyBatch, deliver_batches};
 use member::watch::feeds::FeedEnd;
 use member::watch::hub::WatchHub;
 use member::watch::key_watchers::KeyWatchers;
-use runtime::clock::Clock;
 use runtime::{failed, fatal};
 use std::io;
 use std::sync::Arc;
@@ -73,14 +72,13 @@ impl ClientThreads {
         shared: &Arc<MemberContext>,
         receivers: Vec<(mpsc::UnboundedReceiver<ReplyBatch>, FeedEnd)>,
         http: &HttpServices,
-        clock: Clock,
     ) -> io::Result<ClientThreads> {
         let (stop, stopping) = watch::channel(false);
         let mut threads = ClientThreads { threads: Vec::new(), connection_queues: Vec::new(), stop };
         let readers = (READERS_MAX / receivers.len()).max(2);
         for (number, (batches, feed)) in receivers.into_iter().enumerate() {
             let progress_every = http.config.watch_progress_notify_interval;
-            let watch_hub = WatchHub::new(shared.clone(), clock, progress_every, feed.route());
+            let watch_hub = WatchHub::new(shared.hubs(), progress_every, feed.route());
             let key_watchers = KeyWatchers::new(feed.route());
             let handle = MemberHandle::new(shared.clone(), number, watch_hub, key_watchers, stopping.clone());
             let (sender, connections) = mpsc::unbounded_channel();
@@ -92,8 +90,8 @@ impl ClientThreads {
     }
 
     /// A handle for the thread of the peer protocol.
-    pub fn for_peers(&self, shared: &Arc<MemberContext>, clock: Clock) -> MemberHandle {
-        let watch_hub = WatchHub::new(shared.clone(), clock, runtime::NEVER, Default::default());
+    pub fn for_peers(&self, shared: &Arc<MemberContext>) -> MemberHandle {
+        let watch_hub = WatchHub::new(shared.hubs(), runtime::NEVER, Default::default());
         MemberHandle::new(shared.clone(), self.threads.len(), watch_hub, KeyWatchers::default(), self.stop.subscribe())
     }
 

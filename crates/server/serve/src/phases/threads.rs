@@ -112,16 +112,13 @@ impl Threads {
             args: logging::arguments().into(),
             tracer: spans.as_ref().map(|spans| spans.tracer.clone()),
         };
-        let clients = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
+        let clients = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http)?;
 
-        let handle = clients.for_peers(&member.shared, clock);
+        let handle = clients.for_peers(&member.shared);
         let settings = autopilot.clone();
         let is_paused = move || settings.stored().is_ok_and(|stored| stored.is_paused);
-        let service_checks = services.start(
-            clients.for_peers(&member.shared, clock),
-            doctor.services.clone(),
-            Box::new(is_paused.clone()),
-        )?;
+        let service_checks =
+            services.start(clients.for_peers(&member.shared), doctor.services.clone(), Box::new(is_paused.clone()))?;
         let integrity = doctor.integrity.clone();
         let running =
             Running { handle: handle.clone(), doctor: doctor.clone(), autopilot: autopilot.clone(), service_checks };
