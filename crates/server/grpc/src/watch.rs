@@ -17,7 +17,6 @@ use futures_util::{StreamExt, stream};
 use httpserver::ConnectionState;
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
-use member::watch::hub::WatchStream;
 use memory_budget::SMALL_BYTES;
 use mvcc::watch::{Events, ResponseKind, StreamResponse};
 use prost::Message;
@@ -28,6 +27,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use telemetry::metrics::{CODES, StreamApi};
 use tonic::{Request, Status};
+use watchers::hub::WatchStream;
 
 pub fn serve(
     handle: Arc<MemberHandle>,

@@ -43,7 +43,7 @@ pub struct ApplierLinks {
     pub inbox: Inbox,
     pub pending_replies: Arc<PendingReplies>,
     pub jobs: Sender<Job>,
-    pub watchers: super::watch::feeds::Feeds,
+    pub watchers: watchers::feeds::Feeds,
     pub clock: Clock,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,

@@ -9,7 +9,6 @@ use crate::limits::Limits;
 use crate::monitor::gauges::Gauges;
 use crate::pins::Pins;
 use crate::replies::PendingReplies;
-use crate::watch::hub::Hubs;
 use admission::Overload;
 use admission::reservations::Reservations;
 use admission::rules::SharedRules;
@@ -29,6 +28,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use telemetry::logging;
 use telemetry::metrics::Metrics;
 use tokio::sync::{oneshot, watch};
+use watchers::hub::Hubs;
 
 /// The member as all services see it. They read its parts, but change the member only through requests.
 pub struct MemberContext {

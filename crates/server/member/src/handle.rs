@@ -7,8 +7,6 @@ use super::context::MemberContext;
 use super::failure::Failure;
 use super::outbox::Outbox;
 use super::replies::Reply;
-use super::watch::hub::WatchHub;
-use super::watch::key_watchers::KeyWatchers;
 use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
 use config::Gate;
@@ -27,6 +25,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::metrics::Op;
 use tokio::sync::watch;
+use watchers::hub::WatchHub;
+use watchers::key_watchers::KeyWatchers;
 
 /// Election timeouts without a leader after which streams that require one are cancelled.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;

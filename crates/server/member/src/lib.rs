@@ -32,6 +32,5 @@ pub mod snapshots;
 pub mod start;
 pub mod startup;
 pub mod v2;
-pub mod watch;
 
 pub use monitor::Operations;

@@ -13,8 +13,6 @@ use super::monitor::apply_observer::{ApplyObserver, Times};
 use super::monitor::gauges::Gauges;
 use super::replies::PendingReplies;
 use super::startup::options;
-use super::watch::feeds::Feeds;
-use super::watch::hub::{HubLinks, Hubs};
 use crate::monitor::v2_stats::V2Stats;
 use crate::snapshots::{SendSettings, SnapshotTimeout};
 use ::peer::{Dialing, Transport};
@@ -34,6 +32,8 @@ use std::sync::mpsc;
 use std::thread::JoinHandle;
 use telemetry::metrics::Metrics;
 use tokio::sync::watch;
+use watchers::feeds::Feeds;
+use watchers::hub::{HubLinks, Hubs};
 
 /// What the threads are built from.
 pub struct Parts {

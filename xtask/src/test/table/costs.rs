@@ -58,6 +58,7 @@ pub fn resources() -> Vec<Suite> {
             .outer(&[
                 "tests/speed/wakeups",
                 "crates/server/runtime",
+                "crates/server/watchers",
                 "crates/server/member",
                 "crates/server/serve/src/clients",
             ])

@@ -139,7 +139,7 @@ pub fn kubernetes() -> Vec<Suite> {
             .outer(&[
                 "tests/compatibility/kubernetes/upstream",
                 "crates/core/mvcc/src/watch",
-                "crates/server/member/src/watch",
+                "crates/server/watchers",
                 "crates/server/grpc/src/kv",
                 "crates/server/grpc/src/watch.rs",
             ])

@@ -11,13 +11,13 @@ use admission::holdings::Watchers;
 use bytes::Bytes;
 use member::failure::{Failure, status};
 use member::handle::{MemberHandle, on_reader_thread};
-use member::watch::key_watchers::{KeyNotice, KeyWatcher};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{PutRequest, TxnResponse};
 use proto::mvccpb::KeyValue;
 use proto::v3electionpb::*;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
+use watchers::key_watchers::{KeyNotice, KeyWatcher};
 
 #[derive(Clone)]
 pub struct ElectionService {

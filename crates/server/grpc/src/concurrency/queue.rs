@@ -9,7 +9,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use member::caller_gone::has_caller_gone;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
-use member::watch::key_watchers::PREFIX_END;
 use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -20,6 +19,7 @@ use proto::keys::{created_at, operation, prefix_end};
 use proto::mvccpb::KeyValue;
 use state::{ApplyResponse, checks, kv, quota};
 use telemetry::metrics::Op;
+use watchers::key_watchers::PREFIX_END;
 
 /// The TTL of a lease that the server grants itself, in seconds.
 const OWN_LEASE_SECS: i64 = 60;

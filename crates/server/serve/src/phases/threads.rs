@@ -16,13 +16,13 @@ use member::replies::PendingReplies;
 use member::snapshots::SnapshotTimeout;
 use member::start::{Member, Parts};
 use member::startup::options;
-use member::watch::feeds::feeds;
 use runtime::exit::{self, Signal};
 use sockets::listen::ConnectionLimits;
 use std::io;
 use std::sync::Arc;
 use telemetry::logging::{self, lines};
 use tokio::runtime::Runtime;
+use watchers::feeds::feeds;
 
 pub(super) struct Threads {
     pub member: Member,

@@ -151,7 +151,7 @@ pub struct WatchStream {
 impl WatchHub {
     /// A hub that starts at the current state.
     pub fn new(hubs: &Arc<Hubs>, progress_every: Duration, route: Route) -> WatchHub {
-        let hub = Hub::new(hubs.links.reader.view().kv(), hubs.links.config, route);
+        let hub = Hub::new(hubs.links.reader.view().kv(), hubs.links.config.clone(), route);
         let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new(), accounts: HashMap::new() }));
         hubs.add(&inner);
         WatchHub { inner, hubs: hubs.clone(), progress_every, feeder_wakeup: Arc::new(Notify::new()) }
