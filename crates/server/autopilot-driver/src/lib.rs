@@ -7,6 +7,7 @@ mod conflicts;
 mod links;
 mod readiness;
 
+use archive_driver::SharedArchiveState;
 use autopilot::comparison::{roles, roles_hash};
 use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
@@ -81,6 +82,7 @@ pub struct InvalidSettings(String);
 
 pub struct AutopilotDriver {
     member: Arc<MemberContext>,
+    archive: Option<Arc<SharedArchiveState>>,
     /// A client with its own connections, so that forwarded calls can't make a member look silent.
     peers: PeerClient,
     options: autopilot::Options,
@@ -110,6 +112,7 @@ impl AutopilotDriver {
     pub fn new(
         config: &Config,
         member: &Arc<MemberContext>,
+        archive: Option<Arc<SharedArchiveState>>,
         conflicts: watch::Sender<ConflictFacts>,
         size: watch::Sender<Option<SizeFacts>>,
     ) -> Arc<AutopilotDriver> {
@@ -117,6 +120,7 @@ impl AutopilotDriver {
         let is_voter = member.view().members().voters().any(|it| it.id == member.member_id());
         Arc::new(AutopilotDriver {
             member: member.clone(),
+            archive,
             peers: PeerClient::new(member.dialing().clone()),
             options: config.automation.autopilot.clone(),
             leader_flags: config::member_options::leader_flags(config),
@@ -203,8 +207,8 @@ impl AutopilotDriver {
         report.writes_stall = self.member.gauges().are_writes_stalled();
         report.roles_hash = roles_hash(self.member.cluster_id(), &roles(&view.members().to_proto()));
         report.applied_index = view.applied_entry().index;
-        if let Some(archive) = &self.member.archive {
-            member::archiver::cluster_watch::add_to_report(archive, &mut report);
+        if let Some(archive) = &self.archive {
+            archive_driver::cluster_watch::add_to_report(archive, &mut report);
         }
         report.has_room = self.member.fits_quota(view.kv(), view.kv().needed_size() / 4);
         if self.member.status().get().leader == report.id {

@@ -2,9 +2,9 @@
 //!
 //! No match here may have a wildcard arm, so that a new error can't silently get the remedy of another one.
 
+use archive_driver::DestinationError;
 use datadir::boot::BootError;
 use discovery::DiscoveryError;
-use member::archiver::DestinationError;
 use serve::{ConfigError, JoinError, ServeError};
 
 pub const FLAGS: &str = "Correct the flag, variable or file that the error names; `etcd --help` describes the flags.";

@@ -3,6 +3,7 @@
 
 use crate::next_start::{Start, check_writable, unusable};
 use crate::peer_port;
+use archive_driver::SharedArchiveState;
 use config::{Config, Url};
 use disk::{Disk, RealDisk};
 use integrity_driver::{IntegrityDriver, StartFault};
@@ -79,6 +80,7 @@ impl Files {
     pub fn new(
         config: &Config,
         member: &MemberContext,
+        archive: Option<Arc<SharedArchiveState>>,
         certificates: Certificates,
         integrity: Arc<IntegrityDriver>,
     ) -> Files {
@@ -86,7 +88,7 @@ impl Files {
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
         let listen_peer_urls = config.listen_peer_urls.clone();
-        let start = Start::new(config, member.reader().clone(), member.archive.clone());
+        let start = Start::new(config, member.reader().clone(), archive);
         let inventory = Inventory { certificates, folders, start, integrity, listen_peer_urls };
         Files { inventory: Arc::new(inventory), found: Background::default(), reading: Arc::default() }
     }

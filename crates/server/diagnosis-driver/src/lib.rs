@@ -20,6 +20,7 @@ mod trend;
 mod unchecked;
 
 use activity::Activity;
+use archive_driver::SharedArchiveState;
 use bytes::Bytes;
 use config::Config;
 use diagnosis::timeline::{COMMIT_HANG_MIN, Moment, STALL_MIN, Timeline};
@@ -53,6 +54,7 @@ const MESSAGE_OVERHEAD_BYTES: usize = 16 << 10;
 pub struct Doctor {
     member: Arc<MemberContext>,
     activity: Arc<Activity>,
+    archive: Option<Arc<SharedArchiveState>>,
     peers: links::Connections,
     /// The size of raft's largest message.
     message_bytes_max: usize,
@@ -95,6 +97,7 @@ impl Doctor {
         config: &Config,
         member: &Arc<MemberContext>,
         activity: &Arc<Activity>,
+        archive: Option<Arc<SharedArchiveState>>,
         certificates: Certificates,
         forces_new_cluster: bool,
     ) -> Arc<Doctor> {
@@ -115,7 +118,7 @@ impl Doctor {
             timeline: Mutex::new(Timeline::after(starts.episodes(now))),
             starts,
             write: Latest::default(),
-            settings: settings::of(config, member),
+            settings: settings::of(config, archive.as_deref()),
             compacts_by_itself: config.auto_compaction().is_ok_and(|mode| mode != config::AutoCompaction::Off),
             wants_auth: config.automation.wants_auth,
             peer_urls: peer_urls.map(ToString::to_string).collect(),
@@ -124,7 +127,7 @@ impl Doctor {
             empty_passwords: empty_passwords::EmptyPasswords::default(),
             latencies: latencies::Latencies::new(config, member),
             trend: trend::Trend::default(),
-            files: files::Files::new(config, member, certificates, integrity.clone()),
+            files: files::Files::new(config, member, archive.clone(), certificates, integrity.clone()),
             history: history::History::default(),
             unchecked: unchecked::Unchecked::default(),
             links: Latest::default(),
@@ -134,6 +137,7 @@ impl Doctor {
             services: watch::Sender::default(),
             conflicts: watch::Sender::default(),
             size: watch::Sender::default(),
+            archive,
             integrity,
         })
     }
@@ -146,7 +150,7 @@ impl Doctor {
         loop {
             self.warn_if_forced(&mut forced_warned_at);
             self.latencies.sample();
-            let sample = trend::Sample::of(&self.member);
+            let sample = trend::Sample::of(&self.member, self.archive.as_deref());
             let log_hangs = self.trend.up_to(sample).disk.stalled_ms >= diagnosis::timeline::millis(STALL_MIN);
             self.trend.add(sample);
             let moment = self.moment(syncs.slowest_since_last_call(&self.member));

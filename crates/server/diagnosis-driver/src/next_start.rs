@@ -1,9 +1,9 @@
 //! Whether the next start could use its configuration file, and the files and addresses that its settings name.
 
 use crate::next_listeners::{has_client_tls, unusable_listener};
+use archive_driver::SharedArchiveState;
 use archivestore::KeySource;
 use config::{ArchiveConfig, AuditOutput, Config};
-use member::archiver::SharedArchiveState;
 use member::startup::options::{member_dir, version};
 use nonpoison::Mutex;
 use proto::quoratepb::UnusableFile;

@@ -60,7 +60,7 @@ impl Doctor {
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
         let (node, view) = (member.status().get(), member.view());
-        let recent = self.trend.up_to(Sample::of(member));
+        let recent = self.trend.up_to(Sample::of(member, self.archive.as_deref()));
         let (free_bytes, path) = files.room.unwrap_or_default();
         let mut episodes = self.timeline().episodes(self.started_at.elapsed());
         episodes.retain(|episode| episode.kind() != Kind::LockWait || view.kv().key_meta(&episode.detail).is_some());
@@ -95,7 +95,7 @@ impl Doctor {
             certificates: files.certificates,
             settings: self.settings.clone(),
             election_timeout_ms: millis(member.limits().election_timeout),
-            archive: member.archive.as_ref().map(|archive| archive.report(&view).response),
+            archive: self.archive.as_ref().map(|archive| archive.report(&view).response),
             archive_lost_objects: recent.has_archive_losses,
             audit_error: self.activity.audit_log.as_ref().and_then(|log| log.failure()).unwrap_or_default(),
             shortages: member.overload().shortages.recent(),

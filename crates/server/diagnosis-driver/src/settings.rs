@@ -1,11 +1,11 @@
 //! The flags that should be the same on all members, with their effective values. None holds a secret.
 
+use archive_driver::SharedArchiveState;
 use config::Config;
-use member::context::MemberContext;
 use proto::quoratepb::Setting;
 use std::time::Duration;
 
-pub fn of(config: &Config, member: &MemberContext) -> Vec<Setting> {
+pub fn of(config: &Config, archive: Option<&SharedArchiveState>) -> Vec<Setting> {
     let duration = |duration: Duration| gotext::format_duration(duration.as_nanos() as i128);
     let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
     let compaction = match config.auto_compaction() {
@@ -33,7 +33,7 @@ pub fn of(config: &Config, member: &MemberContext) -> Vec<Setting> {
             config.services.checks.as_ref().map_or_else(|| switch(false), |checks| format!("[{}]", checks.networks)),
         ),
         ("audit-log", switch(config.audit.is_some())),
-        ("archive-to", member.archive.as_ref().map_or_else(|| switch(false), |archive| archive.url.clone())),
+        ("archive-to", archive.map_or_else(|| switch(false), |archive| archive.url.clone())),
     ];
     settings.into_iter().map(|(name, value)| Setting { name: name.to_owned(), value }).collect()
 }

@@ -1,5 +1,6 @@
 //! The member's counters over the last minute, for facts that a single sample can't show.
 
+use archive_driver::SharedArchiveState;
 use diagnosis::timeline::millis;
 use member::context::MemberContext;
 use nonpoison::Mutex;
@@ -26,7 +27,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    pub fn of(member: &MemberContext) -> Sample {
+    pub fn of(member: &MemberContext, archive: Option<&SharedArchiveState>) -> Sample {
         let (node, syncs) = (member.status().get(), &member.metrics().wal_fsync);
         let counts = syncs.counts();
         // The bucket after a bound has the durations above it.
@@ -38,7 +39,7 @@ impl Sample {
             slow_syncs: slow.map(|(count, _)| count).sum(),
             has_unsynced: node.unsynced_bytes > 0,
             slow_watchers: member.hubs().stats().slow_watchers,
-            archive_losses: member.archive.as_ref().map_or(0, |archive| archive.status().losses),
+            archive_losses: archive.map_or(0, |archive| archive.status().losses),
         }
     }
 }

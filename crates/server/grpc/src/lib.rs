@@ -30,6 +30,7 @@ use self::call::lifecycle::{Call, CallContext};
 use self::call::{RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
 use ::activity::Recorder;
 use ::activity::usage::Accounting;
+use archive_driver::SharedArchiveState;
 use diagnosis_driver::Doctor;
 use httpserver::{ConnectionState, MessageDecoder, strip_gzip_encoding};
 use member::handle::MemberHandle;
@@ -64,6 +65,7 @@ impl Services {
         handle: &MemberHandle,
         recorder: &Arc<Recorder>,
         accounting: &Arc<Accounting>,
+        archive: Option<Arc<SharedArchiveState>>,
         doctor: &Arc<Doctor>,
         autopilot: &Arc<autopilot_driver::AutopilotDriver>,
         tracer: Option<Arc<Tracer>>,
@@ -75,7 +77,7 @@ impl Services {
             kv: Arc::new(kv::KvService { handle: handle.clone() }),
             lease: Arc::new(lease::LeaseService { handle: handle.clone() }),
             maintenance: Arc::new(maintenance::MaintenanceService { handle: handle.clone() }),
-            archive: Arc::new(maintenance::archive::ArchiveService { handle: handle.clone() }),
+            archive: Arc::new(maintenance::archive::ArchiveService { handle: handle.clone(), archive }),
             cluster: Arc::new(cluster::ClusterService { handle: handle.clone() }),
             auth: Arc::new(auth::AuthService { handle: handle.clone() }),
             accounting: Arc::new(accounting::AccountingService {

@@ -2,7 +2,7 @@
 //! compaction sweeps when they are due. It runs on its own thread; a few puts are applied by the thread that made them
 //! durable.
 
-use super::archiver::ArchiveFeed;
+use super::archive_feed::ArchiveFeed;
 use super::inbox::Inbox;
 use super::monitor::apply_observer;
 use super::monitor::gauges::Gauges;
@@ -59,7 +59,7 @@ pub struct ApplierLinks {
     /// The members as last logged and passed to the transport.
     pub members: Arc<Membership>,
     pub sending: Arc<SendSettings>,
-    pub archive: Option<ArchiveFeed>,
+    pub archive: Option<Box<dyn ArchiveFeed>>,
     pub learner_question: watch::Sender<Option<LearnerQuestion>>,
 }
 
@@ -165,7 +165,7 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, steps: &
     for ready in output.snapshots.drain(..) {
         match ready.to {
             SnapshotTo::Client(ticket) => match &links.archive {
-                Some(archive) if archive.ticket == ticket => archive.deliver(ready.source),
+                Some(archive) if archive.ticket() == ticket => archive.deliver(ready.source),
                 _ => links.pending_replies.deliver([(ticket, Reply::Snapshot(ready.source))]),
             },
             SnapshotTo::Repair(ticket, snapshot) => {

@@ -1,7 +1,6 @@
 //! What all threads that serve clients and other members share.
 
 use crate::applier::ApplierItem;
-use crate::archiver::SharedArchiveState;
 use crate::driver::SharedStatus;
 use crate::granted_locks::GrantedLocks;
 use crate::inbox::Inbox;
@@ -16,8 +15,9 @@ use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use config::{ChecksConfig, Config, Gates};
 use disk::{Disk, RealDisk};
 use node::loops::ApplierMessage;
-use node::{Applier, Event, Node, RequestIds};
+use node::{Applier, Event, Node, RequestIds, Ticket};
 use peer::{Dialing, PeerClient};
+use proto::errors::ClientError;
 use runtime::combiner::Combiner;
 use state::quota::Quota;
 use state::{StateReader, StateView, Version};
@@ -43,7 +43,6 @@ pub struct MemberContext {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) was_verified_at_start: bool,
-    pub archive: Option<Arc<SharedArchiveState>>,
     pub(crate) queues: RequestQueues,
 }
 
@@ -237,6 +236,13 @@ impl MemberContext {
                 drop(tokio::time::timeout(crate::pins::REFRESH_INTERVAL, call).await);
             }
         }
+    }
+
+    /// Asks the applier for the database, which it passes to the [`crate::archive_feed::ArchiveFeed`] with this ticket.
+    pub fn request_snapshot(&self, ticket: Ticket) -> Result<(), ClientError> {
+        self.queues.applier.push(ApplierMessage::Snapshot(ticket).into()).map_err(|_| ClientError::Stopped)?;
+        self.queues.applier.wake();
+        Ok(())
     }
 
     /// Runs a function on the node, between two of its events.

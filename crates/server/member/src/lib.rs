@@ -7,7 +7,7 @@
 
 pub mod active_calls;
 mod applier;
-pub mod archiver;
+pub mod archive_feed;
 pub mod caller_gone;
 pub mod cleanups;
 mod committer;

@@ -1,7 +1,7 @@
 //! Starts the member's threads, connects them, and stops them in order.
 
 use super::applier::{self, ApplierTask};
-use super::archiver::{self, Archiver, Destination};
+use super::archive_feed::ArchiveFeed;
 use super::committer;
 use super::context::{
     Authentication, Forwarding, Identity, MemberContext, Published, RequestQueues, Settings, Sharing,
@@ -49,7 +49,7 @@ pub struct Parts {
     pub tokens: TokenOptions,
     pub v2_stats: Option<Arc<V2Stats>>,
     pub timeout: SnapshotTimeout,
-    pub archive: Option<Destination>,
+    pub archive: Option<Box<dyn ArchiveFeed>>,
 }
 
 /// The running threads, and what is needed to stop them.
@@ -59,7 +59,6 @@ pub struct Member {
     driver: JoinHandle<()>,
     applier_thread: JoinHandle<()>,
     log_thread: JoinHandle<()>,
-    archiver: Option<Archiver>,
 }
 
 impl Member {
@@ -101,7 +100,6 @@ impl Member {
         applier.observe(Box::new(apply_observer));
         applier.defer_keys_beyond(crate::limits::UNDEFERRED_BYTES_MAX);
 
-        let (archiver, archive) = archive.map(|archive| archiver::prepare(archive, ids.next(), clock)).unzip();
         let (to_committer, commit_queue) = mpsc::channel();
         let (to_old_log, old_log_queue) = mpsc::channel();
         let status = SharedStatus::new(node.status());
@@ -192,14 +190,12 @@ impl Member {
             metrics,
             gauges,
             was_verified_at_start,
-            archive: archiver.as_ref().map(|archiver| archiver.shared_state.clone()),
             queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
         });
-        let archiver = archiver.map(|archiver| archiver.start(config, shared.clone())).transpose()?;
-        Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread, archiver })
+        Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread })
     }
 
-    /// Stops the driver, then the applier with its last commit, then the log writer and the archiver.
+    /// Stops the driver, then the applier with its last commit, then the log writer.
     pub fn stop(self) {
         self.shared.notify(Event::Stop);
         join(self.driver, "the driver");
@@ -209,7 +205,6 @@ impl Member {
         }
         join(self.applier_thread, "the applier");
         join(self.log_thread, "the log writer");
-        self.archiver.into_iter().for_each(Archiver::stop);
     }
 }
 

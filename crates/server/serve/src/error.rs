@@ -60,7 +60,7 @@ pub enum ConfigError {
     #[error(transparent)]
     Tokens(auth::TokenOptionsError),
     #[error(transparent)]
-    Archive(member::archiver::DestinationError),
+    Archive(archive_driver::DestinationError),
     #[error(transparent)]
     FileLimit(FileLimitError),
     #[error(transparent)]

@@ -22,7 +22,7 @@ pub fn resources() -> Vec<Suite> {
                 "tests/faults/archive",
                 "crates/core/archive",
                 "crates/net/archivestore",
-                "crates/server/member/src/archiver",
+                "crates/server/archive-driver",
                 "crates/tools/etcdutl/src/archive",
             ])
             .needs(&[Disk])

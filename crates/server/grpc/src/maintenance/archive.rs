@@ -1,14 +1,18 @@
 //! The Archive service.
 
 use crate::call::admission::admit;
+use archive_driver::SharedArchiveState;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::Method;
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 pub struct ArchiveService {
     pub handle: MemberHandle,
+    /// `None` if the member has no archive.
+    pub archive: Option<Arc<SharedArchiveState>>,
 }
 
 impl ArchiveService {
@@ -20,7 +24,7 @@ impl ArchiveService {
             .require(&self.handle, Method::ArchiveStatus.privilege())
             .await
             .map_err(status)?;
-        let archive = self.handle.archive.as_ref();
+        let archive = self.archive.as_ref();
         if let Some(archive) = archive {
             archive.refresh(&self.handle).await;
         }

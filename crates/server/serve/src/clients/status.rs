@@ -3,6 +3,7 @@
 use crate::join::other_clusters::identity_of;
 use activity::Activity;
 use activity::usage::Accounting;
+use archive_driver::SharedArchiveState;
 use autopilot::readiness::Unchecked;
 use diagnosis_driver::Doctor;
 use grpc::leader::UnreachableLeader;
@@ -31,6 +32,7 @@ pub struct MemberStatus {
     pub metrics: Arc<Metrics>,
     pub activity: Arc<Activity>,
     pub accounting: Arc<Accounting>,
+    pub archive: Option<Arc<SharedArchiveState>>,
     pub doctor: Arc<Doctor>,
     pub autopilot: Arc<autopilot_driver::AutopilotDriver>,
 }
@@ -210,7 +212,7 @@ impl MemberStatus {
                 certificates: diagnosis_driver::certificates_of(&facts, handle.member_id()).to_vec(),
             }),
             v2: Some(V2Store(view.v2().stats().clone())),
-            archive: handle.archive.as_ref().map(|state| state.report(&view)).map(|report| ArchiveScrape {
+            archive: self.archive.as_ref().map(|state| state.report(&view)).map(|report| ArchiveScrape {
                 response: report.response,
                 is_restorable: report.is_restorable,
                 has_failed_check: report.has_failed_check,

@@ -5,6 +5,7 @@ use super::status::MemberStatus;
 use crate::clients::Routes;
 use activity::usage::Accounting;
 use activity::{Activity, Recorder};
+use archive_driver::SharedArchiveState;
 use config::Config;
 use diagnosis_driver::Doctor;
 use grpc::Services;
@@ -44,6 +45,8 @@ pub struct HttpServices {
     pub config: Arc<Config>,
     pub activity: Arc<Activity>,
     pub accounting: Arc<Accounting>,
+    /// Only if the member has an archive.
+    pub archive: Option<Arc<SharedArchiveState>>,
     pub doctor: Arc<Doctor>,
     pub autopilot: Arc<autopilot_driver::AutopilotDriver>,
     /// Only if the v2 API is served.
@@ -164,14 +167,22 @@ impl HttpServices {
                 metrics: self.metrics.clone(),
                 activity: self.activity.clone(),
                 accounting: self.accounting.clone(),
+                archive: self.archive.clone(),
                 doctor: self.doctor.clone(),
                 autopilot: self.autopilot.clone(),
             })
         };
         let metrics = || self.metrics.clone();
         let recorder = Recorder::new(&self.activity, handle);
-        let services =
-            Services::new(handle, &recorder, &self.accounting, &self.doctor, &self.autopilot, self.tracer.clone());
+        let services = Services::new(
+            handle,
+            &recorder,
+            &self.accounting,
+            self.archive.clone(),
+            &self.doctor,
+            &self.autopilot,
+            self.tracer.clone(),
+        );
         let gateway = self.config.grpc_gateway.then(|| Gateway::new(&services, handle));
         let v2 = self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, v2_stats.clone()));
         let debug = Some(DebugPages::new(handle, self.args.clone(), self.config.has_profiles()));

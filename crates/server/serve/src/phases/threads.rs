@@ -5,6 +5,7 @@ use super::{Ended, ServeError};
 use crate::clients::threads::{ClientThreads, HttpServices};
 use crate::peers::{self, PeerSetup, PeerThread, Running};
 use activity::usage::Accounting;
+use archive_driver::{Archiver, cluster_watch};
 use autopilot_driver::AutopilotDriver;
 use config::{Config, processors};
 use datadir::boot::BootedMember;
@@ -26,6 +27,7 @@ use watchers::feeds::feeds;
 
 pub(super) struct Threads {
     pub member: Member,
+    archiver: Option<Archiver>,
     pub clients: ClientThreads,
     pub peers: PeerThread,
     /// Its replies arrive on the thread of the peer protocol.
@@ -78,6 +80,8 @@ impl Threads {
             v2_stats: v2_stats.clone(),
         });
 
+        let prepare_archiver = |destination| archive_driver::prepare(destination, booted.ids.next(), clock);
+        let (archiver, archive_feed) = archive.clone().map(prepare_archiver).unzip();
         let transport = peers.transport.clone();
         let parts = Parts {
             booted,
@@ -91,19 +95,28 @@ impl Threads {
             tokens: tokens.clone(),
             v2_stats: v2_stats.clone(),
             timeout,
-            archive: archive.clone(),
+            archive: archive_feed,
         };
         let member = Member::start(config, parts)?;
+        let archiver = archiver.map(|archiver| archiver.start(config, member.shared.clone())).transpose()?;
+        let archive = archiver.as_ref().map(Archiver::state);
 
         let of_clients = security.clients.map(|listener| listener.acceptor);
         let certificates = Certificates { files: security.certificate_files, of_clients, of_peers: acceptor };
-        let doctor = Doctor::new(config, &member.shared, activity, certificates, *is_forced);
-        let autopilot = AutopilotDriver::new(config, &member.shared, doctor.conflicts.clone(), doctor.size.clone());
+        let doctor = Doctor::new(config, &member.shared, activity, archive.clone(), certificates, *is_forced);
+        let autopilot = AutopilotDriver::new(
+            config,
+            &member.shared,
+            archive.clone(),
+            doctor.conflicts.clone(),
+            doctor.size.clone(),
+        );
         let accounting = Accounting::new(&member.shared, config.prefix_metrics);
         let http = HttpServices {
             console: security.console.map(|tls| console::Shared::new(config, tls)),
             activity: activity.clone(),
             accounting: accounting.clone(),
+            archive: archive.clone(),
             doctor: doctor.clone(),
             autopilot: autopilot.clone(),
             metrics: metrics.clone(),
@@ -127,10 +140,12 @@ impl Threads {
             peers.transport().spawn(Box::pin(join.follow_up(handle.clone(), autopilot.clone(), member.phase.clone())));
         }
         peers.transport().spawn(Box::pin(integrity.start(handle.clone(), is_paused)?));
-        peers.transport().spawn(Box::pin(member::archiver::cluster_watch::run(handle.clone())));
+        if let Some(archive) = archive {
+            peers.transport().spawn(Box::pin(cluster_watch::run(archive, handle.clone())));
+        }
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
         lines::now_serving(config, member.shared.member_id());
-        Ok(Threads { member, clients, peers, handle, limits, accounting, doctor })
+        Ok(Threads { member, archiver, clients, peers, handle, limits, accounting, doctor })
     }
 
     /// `runtime` has the listeners.
@@ -151,6 +166,7 @@ impl Threads {
         log_peers_closed(true);
         // A leader transfers its leadership over the peer connections, so they close last.
         self.member.stop();
+        self.archiver.into_iter().for_each(Archiver::stop);
         self.peers.stop();
         self.doctor.note_clean_stop();
         joined

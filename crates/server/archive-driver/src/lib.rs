@@ -16,7 +16,6 @@ use std::time::{Duration, Instant, SystemTime};
 use archive::store::Store;
 use archive::{Key, Marks, MemberCondition, Now, TimesFile, Writer, WriterOptions};
 use mvcc::SnapshotSource;
-use node::loops::ApplierMessage;
 use node::{Role, Ticket};
 use state::StateView;
 
@@ -24,10 +23,11 @@ use self::checker::Checker;
 use self::key_watch::KeyWatch;
 pub use self::shared_state::{ArchiveReport, SharedArchiveState};
 use self::times_saver::TimesSaver;
-use super::context::MemberContext;
-use super::startup::options;
 use auth::random::Random;
 use config::{ArchiveConfig, Config};
+use member::archive_feed::ArchiveFeed;
+use member::context::MemberContext;
+use member::startup::options;
 use runtime::clock::Clock;
 use runtime::spawn;
 use telemetry::logging::lines::archive as lines;
@@ -92,20 +92,23 @@ impl Destination {
 }
 
 /// The applier's end of the archiver.
-pub struct ArchiveFeed {
+struct Feed {
     marks: Marks,
     clock: Clock,
-    /// The archiver asks for snapshots with this ticket.
-    pub ticket: Ticket,
+    ticket: Ticket,
     snapshots: SyncSender<SnapshotSource>,
 }
 
-impl ArchiveFeed {
-    pub fn note(&self, view: &StateView) {
+impl ArchiveFeed for Feed {
+    fn note(&self, view: &StateView) {
         self.marks.note(view, now(self.clock));
     }
 
-    pub fn deliver(&self, snapshot: SnapshotSource) {
+    fn ticket(&self) -> Ticket {
+        self.ticket
+    }
+
+    fn deliver(&self, snapshot: SnapshotSource) {
         // If the archiver has one already or has ended, it needs none.
         let _unwanted = self.snapshots.try_send(snapshot);
     }
@@ -114,24 +117,26 @@ impl ArchiveFeed {
 /// An archiver that waits for its member to start.
 pub struct PreparedArchiver {
     destination: Destination,
-    pub shared_state: Arc<SharedArchiveState>,
+    shared_state: Arc<SharedArchiveState>,
     ticket: Ticket,
     snapshots: Receiver<SnapshotSource>,
 }
 
 /// The running threads.
 pub struct Archiver {
+    shared_state: Arc<SharedArchiveState>,
     stop: Sender<()>,
     ended: Receiver<()>,
     times_saver: TimesSaver,
     _key_watch: Option<KeyWatch>,
 }
 
-pub fn prepare(destination: Destination, ticket: Ticket, clock: Clock) -> (PreparedArchiver, ArchiveFeed) {
+/// The feed goes to the member's start. No other request of the member may have this `ticket`.
+pub fn prepare(destination: Destination, ticket: Ticket, clock: Clock) -> (PreparedArchiver, Box<dyn ArchiveFeed>) {
     let (sender, snapshots) = mpsc::sync_channel(1);
     let shared_state = Arc::new(SharedArchiveState::new(&destination, clock));
-    let feed = ArchiveFeed { marks: shared_state.marks.clone(), clock, ticket, snapshots: sender };
-    (PreparedArchiver { destination, shared_state, ticket, snapshots }, feed)
+    let feed = Feed { marks: shared_state.marks.clone(), clock, ticket, snapshots: sender };
+    (PreparedArchiver { destination, shared_state, ticket, snapshots }, Box::new(feed))
 }
 
 impl PreparedArchiver {
@@ -168,15 +173,20 @@ impl PreparedArchiver {
         let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
         let (stop, stopped) = mpsc::channel();
         let (ending, ended) = mpsc::channel();
+        let state = shared_state.clone();
         spawn("archiver", move || {
-            run(writer, member, checker, &shared_state, &stopped);
+            run(writer, member, checker, &state, &stopped);
             drop::<Sender<()>>(ending);
         })?;
-        Ok(Archiver { stop, ended, times_saver, _key_watch: key_watch })
+        Ok(Archiver { shared_state, stop, ended, times_saver, _key_watch: key_watch })
     }
 }
 
 impl Archiver {
+    pub fn state(&self) -> Arc<SharedArchiveState> {
+        self.shared_state.clone()
+    }
+
     /// Archives what is left. Call it after the last entry was applied.
     pub fn stop(self) {
         drop(self.stop);
@@ -275,8 +285,7 @@ impl archive::Member for Host {
         }
         self.was_asked = true;
         if self.requested.is_none_or(|at| at.elapsed() > SNAPSHOT_TIMEOUT) {
-            self.shared.queues.applier.push(ApplierMessage::Snapshot(self.ticket).into()).ok()?;
-            self.shared.queues.applier.wake();
+            self.shared.request_snapshot(self.ticket).ok()?;
             self.requested = Some(Instant::now());
         }
         self.snapshots.recv_timeout(SNAPSHOT_WAIT).ok().inspect(|_| self.requested = None)

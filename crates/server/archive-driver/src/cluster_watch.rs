@@ -2,6 +2,7 @@
 //! the cluster, or another member writes to a different store under the same URL.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Run;
@@ -12,18 +13,17 @@ use proto::quoratepb::MemberReport;
 use telemetry::logging::lines::archive as lines;
 
 use super::SharedArchiveState;
-use crate::handle::MemberHandle;
+use member::handle::MemberHandle;
 
 /// Short enough to reuse the connections to the other members.
 const INTERVAL: Duration = Duration::from_secs(4);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Ends when the member stops, or at once if it has no archive.
-pub async fn run(handle: MemberHandle) {
-    let Some(archive) = &handle.archive else { return };
+/// Ends when the member stops.
+pub async fn run(archive: Arc<SharedArchiveState>, handle: MemberHandle) {
     tokio::select! {
-        () = keep_confirming(archive, &handle) => {}
-        () = look_for_second_archives(archive, &handle) => {}
+        () = keep_confirming(&archive, &handle) => {}
+        () = look_for_second_archives(&archive, &handle) => {}
         () = handle.stopped() => {}
     }
 }

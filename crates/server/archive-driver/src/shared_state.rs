@@ -10,7 +10,7 @@ use proto::quoratepb::ArchiveStatusResponse;
 use state::StateView;
 
 use super::Destination;
-use crate::handle::MemberHandle;
+use member::handle::MemberHandle;
 use runtime::clock::Clock;
 
 /// A step of the writer that takes longer is stuck, for example on a network share that hangs.
