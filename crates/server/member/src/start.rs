@@ -1,16 +1,16 @@
 //! Starts the member's threads, connects them, and stops them in order.
 
-use super::applier::{self, ApplierTask};
+use super::applier::{ApplierLinks, ApplierTask};
 use super::archive_feed::ArchiveFeed;
 use super::committer;
 use super::context::{
     Authentication, Forwarding, Identity, MemberContext, Published, RequestQueues, Settings, Sharing,
 };
-use super::driver::{self, Driver, Phase, SharedStatus};
-use super::inbox::Queues;
+use super::driver::{Driver, DriverLinks, Phase, SharedStatus};
+use super::inbox::{Downstream, Inbox, Queues};
+use super::learner_questions;
 use super::log_writer::LogTask;
 use super::monitor::apply_observer::{ApplyObserver, Times};
-use super::monitor::gauges::Gauges;
 use super::replies::PendingReplies;
 use super::startup::options;
 use crate::monitor::v2_stats::V2Stats;
@@ -21,8 +21,8 @@ use auth::TokenOptions;
 use config::Config;
 use datadir::boot::BootedMember;
 use mvcc::watch::HubConfig;
-use node::Event;
 use node::loops::ApplierMessage;
+use node::{Applier, Event, LogWriter};
 use runtime::clock::Clock;
 use runtime::fatal;
 use runtime::spawn;
@@ -63,135 +63,41 @@ pub struct Member {
 
 impl Member {
     pub fn start(config: &Config, parts: Parts) -> io::Result<Member> {
-        let Parts {
-            booted,
-            queues,
-            transport,
-            pending_replies,
-            feeds,
-            metrics,
-            clock,
-            dialing,
-            tokens,
-            v2_stats,
-            timeout,
-            archive,
-        } = parts;
-        let Queues { inbox, driver_queue, downstream } = queues;
-        let (to_log, to_applier, sync_latency) =
-            (downstream.log.clone(), downstream.applier.clone(), downstream.sync_latency.clone());
-        let (phase, phase_seen) = watch::channel(Phase::Starting);
         let (leader, leader_seen) = watch::channel(0);
-        let version = options::version(config.compat_version);
-        let BootedMember { mut node, log_writer, mut applier, reader, ids, member_id, cluster_id, .. } = booted;
-        let (log_reader, purger, wal_dir) = (booted.log_reader, booted.purger, booted.dir.wal().to_owned());
-        let gauges = Arc::new(Gauges::default());
-        let auth = Authentication::start(config, tokens, &reader.view())?;
-        let sharing = Sharing::start(config, &metrics, &reader.view())?;
-        let apply_observer = ApplyObserver {
-            metrics: metrics.clone(),
-            gauges: gauges.clone(),
-            lease_owners: sharing.overload.leases.clone(),
-            clock,
-            slow: config.warning_apply_duration,
-            times: Times::default(),
-        };
-        let was_verified_at_start = applier.state().store().is_verified();
-        applier.observe(Box::new(apply_observer));
-        applier.defer_keys_beyond(crate::limits::UNDEFERRED_BYTES_MAX);
+        let shared = Arc::new(context(config, &parts, leader_seen)?);
+        let Parts { booted, queues, transport, feeds, clock, v2_stats, timeout, archive, .. } = parts;
+        let BootedMember { mut node, log_writer, log_reader, applier, purger, dir, .. } = booted;
+        let Queues { inbox, driver_queue, downstream } = queues;
 
-        let (to_committer, commit_queue) = mpsc::channel();
+        let members_without_v2 = crate::members_without_v2::start(&dir, &mut node, clock.now(), &transport);
         let (to_old_log, old_log_queue) = mpsc::channel();
-        let status = SharedStatus::new(node.status());
-        let members_without_v2 = crate::members_without_v2::start(&booted.dir, &mut node, clock.now(), &transport);
-        let identity = proto::etcdserverpb::Metadata { node_id: member_id, cluster_id };
-        let driver_links = driver::DriverLinks {
-            log: to_log.clone(),
-            applier: to_applier.clone(),
+        let (phase, phase_seen) = watch::channel(Phase::Starting);
+        let identity = proto::etcdserverpb::Metadata { node_id: shared.member_id(), cluster_id: shared.cluster_id() };
+        let driver_links = DriverLinks {
+            log: downstream.log.clone(),
+            applier: downstream.applier.clone(),
             old_log: to_old_log,
-            pending_replies: pending_replies.clone(),
-            status: status.clone(),
+            pending_replies: shared.queues.pending_replies.clone(),
+            status: shared.status().clone(),
             phase,
             leader,
             members_without_v2,
             transport: transport.clone(),
             inbox: inbox.clone(),
-            metrics: metrics.clone(),
+            metrics: shared.metrics.clone(),
             clock,
             heartbeat: config.heartbeat_interval,
-            lost_entries_mark: config
-                .automation
-                .can_rejoin()
-                .then(|| (booted.dir.path(wal::layout::LOST_ENTRIES), identity)),
+            lost_entries_mark: config.automation.can_rejoin().then(|| (dir.path(wal::layout::LOST_ENTRIES), identity)),
             v2_stats,
         };
-        let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
-        let (learner_question, questions) = watch::channel(None);
-        transport.spawn(Box::pin(crate::learner_questions::answer(crate::learner_questions::Links {
-            member_id,
-            questions,
-            leader: leader_seen.clone(),
-            transport: transport.clone(),
-            applier: to_applier.clone(),
-        })));
-        let applier_links = applier::ApplierLinks {
-            inbox: inbox.clone(),
-            pending_replies: pending_replies.clone(),
-            jobs: to_committer,
-            watchers: feeds,
-            clock,
-            metrics: metrics.clone(),
-            gauges: gauges.clone(),
-            reader: reader.clone(),
-            member_id,
-            cluster_id,
-            transport,
-            guard: auth.guard.clone(),
-            rules: sharing.rules.clone(),
-            lease_owners: sharing.overload.leases.clone(),
-            v2: super::v2::V2Watchers::default(),
-            members: reader.view().members().clone(),
-            sending: Arc::new(SendSettings { timeout, pace, state: reader.clone(), gauges: gauges.clone() }),
-            archive,
-            learner_question,
-        };
-        let committer_applier = to_applier.clone();
-        let (committer_metrics, committer_gauges) = (metrics.clone(), gauges.clone());
-        let log = Box::new(LogTask::new(log_writer, inbox.clone(), to_applier.clone(), sync_latency));
-        let log_thread = spawn("log", move || to_log.serve(log, clock, || ()))?;
-        let (applier_combiner, task) = (to_applier.clone(), Box::new(ApplierTask::new(applier, applier_links)));
-        let applier_thread = spawn("applier", move || applier_combiner.serve(task, clock, || ()))?;
-        spawn("committer", move || {
-            committer::run(commit_queue, committer_applier, committer_metrics, committer_gauges)
-        })?;
-        let old_log_inbox = inbox.clone();
-        spawn("purger", move || crate::old_log::run(log_reader, &purger, &wal_dir, &old_log_inbox, old_log_queue))?;
-        let driver_combiner = driver_queue.combiner.clone();
+
+        let log_thread = start_log_writer(log_writer, &inbox, &downstream, clock)?;
+        let outputs = ApplierOutputs { transport, feeds, timeout, archive };
+        let applier_thread = start_applier(config, &shared, applier, outputs, clock)?;
+        spawn("purger", move || crate::old_log::run(log_reader, &purger, dir.wal(), &inbox, old_log_queue))?;
+        let combiner = driver_queue.combiner.clone();
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));
-        let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
-        let settings = Settings::of(config, dialing.clone());
-        let fragment_bytes = settings.limits.receive_bytes_max();
-        let hubs = Hubs::new(HubLinks {
-            config: HubConfig { cluster_id, member_id, fragment_bytes, ..HubConfig::default() },
-            reader: reader.clone(),
-            guard: auth.guard.clone(),
-            metrics: metrics.clone(),
-            clock,
-        });
-        let shared = Arc::new(MemberContext {
-            identity: Identity { member_id, cluster_id, version },
-            forwarding: Forwarding::new(dialing),
-            settings,
-            published: Published { reader, status, leader: leader_seen },
-            auth,
-            sharing,
-            hubs,
-            granted_locks: Default::default(),
-            metrics,
-            gauges,
-            was_verified_at_start,
-            queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
-        });
+        let driver = spawn("driver", move || combiner.serve(driver, clock, || downstream.wake()))?;
         Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread })
     }
 
@@ -206,6 +112,120 @@ impl Member {
         join(self.applier_thread, "the applier");
         join(self.log_thread, "the log writer");
     }
+}
+
+/// What the threads and the services share. `leader` is set by the driver.
+fn context(config: &Config, parts: &Parts, leader: watch::Receiver<u64>) -> io::Result<MemberContext> {
+    let Parts { booted, queues, pending_replies, metrics, clock, dialing, tokens, .. } = parts;
+    let (member_id, cluster_id, reader) = (booted.member_id, booted.cluster_id, &booted.reader);
+    let auth = Authentication::start(config, tokens.clone(), &reader.view())?;
+    let sharing = Sharing::start(config, metrics, &reader.view())?;
+    let settings = Settings::of(config, dialing.clone());
+    let fragment_bytes = settings.limits.receive_bytes_max();
+    let hubs = Hubs::new(HubLinks {
+        config: HubConfig { cluster_id, member_id, fragment_bytes, ..HubConfig::default() },
+        reader: reader.clone(),
+        guard: auth.guard.clone(),
+        metrics: metrics.clone(),
+        clock: *clock,
+    });
+    Ok(MemberContext {
+        identity: Identity { member_id, cluster_id, version: options::version(config.compat_version) },
+        settings,
+        published: Published { reader: reader.clone(), status: SharedStatus::new(booted.node.status()), leader },
+        auth,
+        sharing,
+        hubs,
+        granted_locks: Default::default(),
+        forwarding: Forwarding::new(dialing.clone()),
+        metrics: metrics.clone(),
+        gauges: Arc::default(),
+        was_verified_at_start: booted.applier.state().store().is_verified(),
+        queues: RequestQueues {
+            inbox: queues.inbox.clone(),
+            applier: queues.downstream.applier.clone(),
+            pending_replies: pending_replies.clone(),
+            ids: booted.ids.clone(),
+        },
+    })
+}
+
+fn start_log_writer(
+    writer: LogWriter,
+    inbox: &Inbox,
+    downstream: &Downstream,
+    clock: Clock,
+) -> io::Result<JoinHandle<()>> {
+    let task = LogTask::new(writer, inbox.clone(), downstream.applier.clone(), downstream.sync_latency.clone());
+    let combiner = downstream.log.clone();
+    spawn("log", move || combiner.serve(Box::new(task), clock, || ()))
+}
+
+/// The [`Parts`] that only the applier uses.
+struct ApplierOutputs {
+    transport: Transport,
+    feeds: Feeds,
+    timeout: SnapshotTimeout,
+    archive: Option<Box<dyn ArchiveFeed>>,
+}
+
+/// Also starts the committer, and the task that answers the applier's questions about learners.
+fn start_applier(
+    config: &Config,
+    shared: &MemberContext,
+    mut applier: Applier,
+    outputs: ApplierOutputs,
+    clock: Clock,
+) -> io::Result<JoinHandle<()>> {
+    let ApplierOutputs { transport, feeds, timeout, archive } = outputs;
+    let MemberContext { metrics, gauges, queues, .. } = shared;
+    applier.observe(Box::new(ApplyObserver {
+        metrics: metrics.clone(),
+        gauges: gauges.clone(),
+        lease_owners: shared.overload().leases.clone(),
+        clock,
+        slow: config.warning_apply_duration,
+        times: Times::default(),
+    }));
+    applier.defer_keys_beyond(crate::limits::UNDEFERRED_BYTES_MAX);
+
+    let (learner_question, questions) = watch::channel(None);
+    transport.spawn(Box::pin(learner_questions::answer(learner_questions::Links {
+        member_id: shared.member_id(),
+        questions,
+        leader: shared.leader_changes(),
+        transport: transport.clone(),
+        applier: queues.applier.clone(),
+    })));
+
+    let (to_committer, commit_queue) = mpsc::channel();
+    let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
+    let links = ApplierLinks {
+        inbox: queues.inbox.clone(),
+        pending_replies: queues.pending_replies.clone(),
+        jobs: to_committer,
+        watchers: feeds,
+        clock,
+        metrics: metrics.clone(),
+        gauges: gauges.clone(),
+        reader: shared.reader().clone(),
+        member_id: shared.member_id(),
+        cluster_id: shared.cluster_id(),
+        transport,
+        guard: shared.guard().clone(),
+        rules: shared.rules().clone(),
+        lease_owners: shared.overload().leases.clone(),
+        v2: super::v2::V2Watchers::default(),
+        members: shared.view().members().clone(),
+        sending: Arc::new(SendSettings { timeout, pace, state: shared.reader().clone(), gauges: gauges.clone() }),
+        archive,
+        learner_question,
+    };
+    let (combiner, task) = (queues.applier.clone(), Box::new(ApplierTask::new(applier, links)));
+    let thread = spawn("applier", move || combiner.serve(task, clock, || ()))?;
+    let (combiner, metrics, gauges) = (queues.applier.clone(), metrics.clone(), gauges.clone());
+    spawn("committer", move || committer::run(commit_queue, combiner, metrics, gauges))?;
+    Ok(thread)
 }
 
 fn join(thread: JoinHandle<()>, name: &str) {
