@@ -7,6 +7,8 @@ use crate::calls::ARCHIVE_LEFT_BEHIND;
 use crate::etcdserverpb::Member;
 use crate::quoratepb::{ArchiveStatusResponse, Attempt, LinkFacts, MemberReadiness};
 
+/// A part of the error of a link that leads to another cluster. Release 0.4.0 has this text too.
+pub const OTHER_CLUSTER: &str = "a member of another cluster answers";
 /// An archive that is further behind has a problem.
 const ARCHIVE_LAG_MS_MAX: i64 = 60_000;
 
@@ -54,6 +56,10 @@ impl MemberReadiness {
 }
 
 impl LinkFacts {
+    pub fn leads_to_other_cluster(&self) -> bool {
+        self.error.contains(OTHER_CLUSTER)
+    }
+
     /// Whether the attempt to connect has failed. The field `error` then says why.
     pub fn has_failed(&self) -> bool {
         !self.error.is_empty()

@@ -8,7 +8,6 @@ use proto::quoratepb::{
 };
 use proto::states::Readiness;
 
-use crate::facts::OTHER_CLUSTER;
 use crate::finding::shown;
 use crate::readiness;
 
@@ -156,7 +155,7 @@ impl<'a> Cluster<'a> {
 
     /// Whether only a member of another cluster answers at its peer URL.
     pub fn is_url_taken_by_other_cluster(&self, id: u64) -> bool {
-        !self.is_running(id) && self.links_to(id).any(|(_, link)| link.error.contains(OTHER_CLUSTER))
+        !self.is_running(id) && self.links_to(id).any(|(_, link)| link.leads_to_other_cluster())
     }
 
     /// Whether a link between this member and another one that is up fails, for all packets or for large ones.

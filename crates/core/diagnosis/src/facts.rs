@@ -10,8 +10,6 @@ use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
 const OVERDUE_ENTRIES: u64 = 5000;
 /// How the error of an endpoint or of an attempt begins if the login got no response. The password may well be right.
 pub const LOGIN_TIMEOUT: &str = "the login has timed out";
-/// A part of the error of a link that leads to another cluster. Release 0.4.0 has this text too.
-pub const OTHER_CLUSTER: &str = "a member of another cluster answers";
 const HIDDEN: &str = "only root may see the cause";
 /// These errors name nothing, and the findings depend on them.
 const PUBLIC_ERRORS: [&str; 4] = ["", ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED, ARCHIVE_LACKS_V2_KEYS];

@@ -2,7 +2,10 @@
 //! the leader can execute.
 
 mod leases;
+mod members;
 mod probing;
+
+pub use members::{Unanswered, ask_member};
 
 use std::time::Duration;
 

@@ -40,7 +40,7 @@ mod peer;
 mod transport;
 mod wire;
 
-pub use client::{CallError, MemberList, PeerClient, PeerVersions, RequestError};
+pub use client::{CallError, MemberList, PeerClient, PeerVersions, RequestError, Unanswered, ask_member};
 pub use config::{Config, Dialing, Identity, Limits};
 pub use host::{
     BoxFuture, HashKv, HashKvError, Host, LeaseError, PromoteError, ReportRequest, SnapshotGuard, SnapshotSink,

@@ -74,10 +74,6 @@ async fn look_for_second_archives(archive: &SharedArchiveState, handle: &MemberH
 
 /// `None` if the member doesn't answer, or runs etcd.
 async fn report_of(peers: &PeerClient, member: &Member) -> Option<MemberReport> {
-    for url in &member.peer_urls {
-        if let Ok(report) = peers.report(url, ReportRequest::Plain, REPORT_TIMEOUT).await {
-            return report.filter(|report| report.id == member.id);
-        }
-    }
-    None
+    let (_, report) = peers.report_of(member, ReportRequest::Plain, REPORT_TIMEOUT).await.ok()?;
+    report
 }

@@ -13,12 +13,12 @@ use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
 use config::Config;
 use datadir::joining::strangers::Strangers;
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::join_all;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::{Event, SettingsReader};
 use nonpoison::{Mutex, MutexGuard};
-use peer::{PeerClient, ReportRequest};
+use peer::{PeerClient, ReportRequest, Unanswered};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReport, SizeFacts};
 use runtime::files::Mirror;
@@ -38,19 +38,6 @@ const ROUNDS_ON_REQUEST: u32 = 10;
 
 /// The URL that has answered, unless it is this member, and the report. A member of etcd has none.
 type Reported<'a> = (Option<&'a str>, Option<MemberReport>);
-
-/// Why there is no report of a member.
-#[derive(Debug, thiserror::Error)]
-pub enum Unanswered {
-    #[error("it has stopped")]
-    Stopped,
-    #[error("it has no peer URL")]
-    NoUrl,
-    #[error("{url} leads to the member {id:x}")]
-    OtherMember { url: String, id: u64 },
-    #[error(transparent)]
-    Request(#[from] peer::RequestError),
-}
 
 /// A member's copy of the cluster's settings. It matters only while their keys are deleted and their history is compacted.
 fn settings_file(data_dir: &Path) -> Mirror {
@@ -308,7 +295,7 @@ impl AutopilotDriver {
     }
 
     fn timeout(&self) -> Duration {
-        self.member.limits().election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+        self.member.limits().peer_timeout()
     }
 
     async fn report_of<'a>(&self, member: &'a Member) -> Result<Reported<'a>, Unanswered> {
@@ -325,17 +312,7 @@ impl AutopilotDriver {
         if member.id == self.member.member_id() {
             return Ok((None, Some(self.own_report(request).await.ok_or(Unanswered::Stopped)?)));
         }
-        let attempt = |url: &'a String| async move {
-            match self.peers.report(url, request, timeout).await? {
-                Some(report) if report.id != member.id => {
-                    Err(Unanswered::OtherMember { url: url.clone(), id: report.id })
-                }
-                report => Ok((Some(url.as_str()), report)),
-            }
-        };
-        if member.peer_urls.is_empty() {
-            return Err(Unanswered::NoUrl);
-        }
-        select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(found, _others)| found)
+        let (url, report) = self.peers.report_of(member, request, timeout).await?;
+        Ok((Some(url), report))
     }
 }

@@ -41,11 +41,13 @@ impl AutopilotDriver {
 
     /// Those of these members that answer this one now.
     pub(crate) async fn answering(&self, ids: &[u64]) -> Vec<u64> {
-        let answers = async |member: Member| {
-            let probes = member.peer_urls.iter().map(|url| self.peers.time(url, PROBE_TIMEOUT));
-            join_all(probes).await.iter().any(Result::is_ok).then_some(member.id)
-        };
+        let answers = async |member: Member| self.answers(&member).await.then_some(member.id);
         let members = self.members().into_iter().filter(|member| ids.contains(&member.id));
         join_all(members.map(&answers)).await.into_iter().flatten().collect()
+    }
+
+    async fn answers<'a>(&self, member: &'a Member) -> bool {
+        let probe = |url: &'a str| async move { Ok(self.peers.time(url, PROBE_TIMEOUT).await?) };
+        peer::ask_member(member, probe).await.is_ok()
     }
 }

@@ -1,11 +1,10 @@
 //! Requests to the peer URLs of other members. Members of etcd answer all but the one for facts.
 
 use crate::Doctor;
-use diagnosis::facts::OTHER_CLUSTER;
 use diagnosis::timeline::millis;
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::join_all;
 use nonpoison::Mutex;
-use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
+use peer::{Dialing, PeerClient, ReportRequest, RequestError, Unanswered, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::member_facts::Detail;
@@ -66,44 +65,23 @@ pub(crate) struct Reply {
     pub is_of_other_member: bool,
 }
 
-/// Why a member can't be reached.
-#[derive(Debug, thiserror::Error)]
-enum LinkError {
-    #[error(transparent)]
-    Request(#[from] RequestError),
-    #[error("{url}: {OTHER_CLUSTER}, whose ID is {cluster:x}")]
-    OtherCluster { url: String, cluster: u64 },
-    #[error("it has no peer URL")]
-    NoUrl,
-}
-
 impl Doctor {
     /// For a response on a connection that exists, and again for all round trips.
     pub(crate) fn timeout(&self) -> Duration {
-        self.member.limits().election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+        self.member.limits().peer_timeout()
     }
 
     /// The first URL of a member at which this cluster answers. That may need a lookup and a handshake too, and a link that is
     /// only slow must not count as broken.
-    async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, LinkError> {
-        let attempt = |url: &'a String| async move {
-            let list = self.peers.client().members(url, 2 * self.timeout()).await?;
-            match list.cluster {
-                cluster if cluster == self.member.cluster_id() => Ok(url.as_str()),
-                cluster => Err(LinkError::OtherCluster { url: url.clone(), cluster }),
-            }
-        };
-        if member.peer_urls.is_empty() {
-            return Err(LinkError::NoUrl);
-        }
-        select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(url, _others)| url)
+    async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, Unanswered> {
+        self.peers.client().find(member, self.member.cluster_id(), 2 * self.timeout()).await
     }
 
     pub(crate) async fn link_to(&self, member: &Member, proof: WriteProof) -> LinkFacts {
         let failed = |error: String| LinkFacts { to: member.id, error, ..LinkFacts::default() };
         let url = match self.find(member).await {
             Ok(url) => url,
-            Err(error @ LinkError::Request(RequestError::Unreachable { cause, .. })) => {
+            Err(error @ Unanswered::Request(RequestError::Unreachable { cause, .. })) => {
                 let has_old_connection = self.member.metrics().peers.is_active(member.id);
                 return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
             }
@@ -215,7 +193,7 @@ impl Doctor {
     pub(crate) async fn read_at(&self, member: &Member) -> Attempt {
         let read = async {
             let url = self.find(member).await?;
-            Ok::<_, LinkError>(self.peers.client().downgrade_enabled(url, 2 * self.timeout()).await?)
+            Ok::<_, Unanswered>(self.peers.client().downgrade_enabled(url, 2 * self.timeout()).await?)
         };
         Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
     }

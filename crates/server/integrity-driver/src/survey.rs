@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::Config;
 use futures_util::future::join_all;
 use integrity::repair::Situation;
-use peer::{Dialing, PeerClient, RequestError};
+use peer::{Dialing, PeerClient, RequestError, Unanswered};
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{DatabaseRequest, IntegrityFacts, IntegrityRequest, IntegrityResponse};
 
@@ -60,15 +60,15 @@ impl Peers {
         Survey { members, ..survey }
     }
 
-    async fn ask_for_facts(&self, member: &Member) -> Option<(u64, String, Option<IntegrityFacts>)> {
-        for url in &member.peer_urls {
-            match self.ask(url, member.id, None, self.timeout).await {
-                // Another member or another cluster has the URL now.
-                Ok(Some(IntegrityResponse { facts: None, .. })) | Err(_) => {}
-                Ok(response) => return Some((member.id, url.clone(), response.and_then(|response| response.facts))),
+    async fn ask_for_facts<'a>(&self, member: &'a Member) -> Option<(u64, String, Option<IntegrityFacts>)> {
+        let ask = |url: &'a str| async move {
+            match self.ask(url, member.id, None, self.timeout).await? {
+                Some(IntegrityResponse { facts: None, .. }) => Err(Unanswered::Misdirected { url: url.to_owned() }),
+                response => Ok(response.and_then(|response| response.facts)),
             }
-        }
-        None
+        };
+        let (url, facts) = peer::ask_member(member, ask).await.ok()?;
+        Some((member.id, url.to_owned(), facts))
     }
 
     pub async fn ask(

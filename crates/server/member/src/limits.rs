@@ -45,6 +45,11 @@ impl Limits {
         }
     }
 
+    /// How long to wait for facts from another member, on a connection that exists.
+    pub fn peer_timeout(&self) -> Duration {
+        self.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+    }
+
     /// The largest message that is accepted. Watch responses above this size are split.
     pub fn receive_bytes_max(&self) -> usize {
         self.request_bytes_max.saturating_add(REQUEST_OVERHEAD_BYTES)

@@ -117,7 +117,7 @@ fn a_machine_that_runs_another_cluster_is_blamed_only_by_a_cluster_that_works() 
         })
     };
     let undecided = "Another cluster expects one of its members at the address of m0";
-    assert_eq!(with(&[12], facts::OTHER_CLUSTER), ["The data of another cluster is in use on m2"]);
+    assert_eq!(with(&[12], proto::states::OTHER_CLUSTER), ["The data of another cluster is in use on m2"]);
     assert_eq!(with(&[12], "refused")[..2], [undecided, "m2 cannot be reached"]);
-    assert_eq!(with(&[11, 12], facts::OTHER_CLUSTER)[..2], [undecided, "m1 cannot be reached"]);
+    assert_eq!(with(&[11, 12], proto::states::OTHER_CLUSTER)[..2], [undecided, "m1 cannot be reached"]);
 }
