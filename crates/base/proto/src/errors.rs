@@ -218,8 +218,80 @@ client_errors! {
     AuthAwaited, Unavailable, "etcdserver: ETCD_ENABLE_AUTH is set, but authentication is off; run etcdctl auth enable on the member's machine, or unset the variable";
 }
 
+impl ClientError {
+    /// The error with this gRPC status message.
+    pub fn from_text(text: &str) -> Option<ClientError> {
+        ClientError::ALL.iter().copied().find(|error| error.text() == text)
+    }
+
+    /// The error for which a watch was canceled. The reason is its text, alone or as Go prints a gRPC status.
+    pub fn from_cancel_reason(reason: &str) -> Option<ClientError> {
+        ClientError::from_text(reason.rsplit_once(" desc = ").map_or(reason, |(_, text)| text))
+    }
+}
+
+/// An error that is no [`ClientError`], because its text has figures or names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DetailedError {
+    /// A request or a response exceeds a limit of gRPC, at either end.
+    MessageTooLarge,
+    /// Only in Quorate: a write exceeds the quota of a prefix.
+    PrefixQuotaExceeded,
+    /// Only in Quorate: the key or the value of a limit is invalid.
+    InvalidLimit,
+}
+
+impl DetailedError {
+    /// How the text of [`DetailedError::InvalidLimit`] begins. The rest quotes the key and the value.
+    pub const INVALID_LIMIT: &str = "etcdserver: invalid limit";
+
+    /// The error with this gRPC status message.
+    pub fn from_text(text: &str) -> Option<DetailedError> {
+        if text.starts_with(DetailedError::INVALID_LIMIT) {
+            Some(DetailedError::InvalidLimit)
+        } else if text.starts_with("etcdserver: quota of prefix ") {
+            Some(DetailedError::PrefixQuotaExceeded)
+        } else {
+            text.contains("larger than max").then_some(DetailedError::MessageTooLarge)
+        }
+    }
+}
+
 /// The `cancel_reason` of watches that could not be created.
 pub mod watch_reason {
     pub const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
     pub const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_text_names_its_error() {
+        for error in ClientError::ALL {
+            assert_eq!(ClientError::from_text(error.text()).map(ClientError::text), Some(error.text()));
+            assert_eq!(DetailedError::from_text(error.text()), None);
+        }
+        assert_eq!(ClientError::from_text("etcdserver: no leader yet"), None);
+    }
+
+    #[test]
+    fn a_cancel_reason_may_be_a_status() {
+        let status = "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
+        assert_eq!(ClientError::from_cancel_reason(status), Some(ClientError::InvalidAuthToken));
+        assert_eq!(ClientError::from_cancel_reason(ClientError::Compacted.text()), Some(ClientError::Compacted));
+        assert_eq!(ClientError::from_cancel_reason(watch_reason::EMPTY_RANGE), None);
+    }
+
+    #[test]
+    fn a_quoted_name_does_not_change_the_error() {
+        for (text, error) in [
+            ("grpc: received message larger than max (40 vs. 10)", DetailedError::MessageTooLarge),
+            (r#"etcdserver: quota of prefix "larger than max" exceeded"#, DetailedError::PrefixQuotaExceeded),
+            (r#"etcdserver: invalid limit "larger than max""#, DetailedError::InvalidLimit),
+        ] {
+            assert_eq!(DetailedError::from_text(text), Some(error));
+        }
+    }
 }

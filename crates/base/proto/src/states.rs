@@ -3,8 +3,8 @@
 //! On the wire, a state is a text field that is empty if all is well. Code should read these fields through the
 //! methods here.
 
-use crate::calls::ARCHIVE_LEFT_BEHIND;
-use crate::etcdserverpb::Member;
+use crate::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED};
+use crate::etcdserverpb::{AlarmMember, AlarmType, Member, StatusResponse};
 use crate::quoratepb::{ArchiveStatusResponse, Attempt, LinkFacts, MemberReadiness};
 
 /// A part of the error of a link that leads to another cluster. Release 0.4.0 has this text too.
@@ -73,6 +73,20 @@ impl Attempt {
     }
 }
 
+impl StatusResponse {
+    /// The alarms among its `errors`.
+    pub fn alarms(&self) -> Vec<AlarmMember> {
+        self.errors.iter().filter_map(|text| alarm_in(text)).collect()
+    }
+}
+
+/// Reads `memberID:7 alarm:NOSPACE`.
+fn alarm_in(text: &str) -> Option<AlarmMember> {
+    let field = |name: &str| text.split_whitespace().find_map(|word| word.strip_prefix(name));
+    let member_id = field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0);
+    Some(AlarmMember { member_id, alarm: AlarmType::from_str_name(field("alarm:")?)? as i32 })
+}
+
 /// Why an archive can't be relied on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArchiveProblem<'a> {
@@ -99,6 +113,16 @@ impl ArchiveStatusResponse {
     /// Whether the member may not have the cluster's newest entries.
     pub fn is_left_behind(&self) -> bool {
         self.error == ARCHIVE_LEFT_BEHIND
+    }
+
+    /// Whether another member writes a second archive under the same URL.
+    pub fn is_not_shared(&self) -> bool {
+        self.error == ARCHIVE_NOT_SHARED
+    }
+
+    /// Whether the cluster has keys of the v2 API, which no archive has.
+    pub fn lacks_v2_keys(&self) -> bool {
+        self.error == ARCHIVE_LACKS_V2_KEYS
     }
 
     /// Whether no other member can know more about the archive. A writer that is cut off may have been replaced.

@@ -1,7 +1,7 @@
 //! Merges the facts from several sources into one set.
 
 use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_LEFT_BEHIND, ARCHIVE_NOT_SHARED};
-use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
+use proto::etcdserverpb::StatusResponse;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
 
@@ -46,7 +46,7 @@ pub fn of_status(status: &StatusResponse, why: &str) -> MemberFacts {
         term: status.raft_term,
         applied_index: status.raft_applied_index,
         overdue_index: status.raft_index.saturating_sub(OVERDUE_ENTRIES),
-        alarms: status.errors.iter().filter_map(|text| alarm_in(text)).collect(),
+        alarms: status.alarms(),
         store: Some(StoreFacts {
             revision: header.revision,
             file_bytes: status.db_size,
@@ -56,13 +56,6 @@ pub fn of_status(status: &StatusResponse, why: &str) -> MemberFacts {
         }),
         ..MemberFacts::default()
     }
-}
-
-/// Reads `memberID:7 alarm:NOSPACE`.
-fn alarm_in(text: &str) -> Option<AlarmMember> {
-    let field = |name: &str| text.split_whitespace().find_map(|word| word.strip_prefix(name));
-    let member_id = field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0);
-    Some(AlarmMember { member_id, alarm: AlarmType::from_str_name(field("alarm:")?)? as i32 })
 }
 
 /// Removes the names of prefixes and callers.

@@ -1,6 +1,5 @@
 //! The archive and the audit log.
 
-use proto::calls::{ARCHIVE_LACKS_V2_KEYS, ARCHIVE_NOT_SHARED};
 use proto::quoratepb::{ArchiveStatusResponse, Finding, MemberFacts};
 use proto::states::ArchiveProblem;
 
@@ -67,11 +66,11 @@ fn archive(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 fn failure(cluster: &Cluster<'_>, id: u64, status: &ArchiveStatusResponse, unsafe_changes: &str) -> Finding {
     let name = cluster.name(id);
     match status.error.as_str() {
-        ARCHIVE_LACKS_V2_KEYS => critical("archive-failing", "The archive lacks the keys of the v2 API")
+        _ if status.lacks_v2_keys() => critical("archive-failing", "The archive lacks the keys of the v2 API")
             .because(format!("{name} has keys of the v2 API, and an archive holds only those of the v3 API."))
             .so("A cluster that is restored from the archive would not have them.")
             .remedy("Move them to the v3 API, or delete them. Until then, back them up separately (docs/v2.md)."),
-        ARCHIVE_NOT_SHARED => {
+        _ if status.is_not_shared() => {
             let is_writer = |facts: &&MemberFacts| facts.archive.as_ref().is_some_and(|archive| archive.writing);
             let writers = cluster.names(cluster.reporting().filter(is_writer).map(|facts| facts.id));
             critical("archive-failing", "The members don't share the archive")

@@ -27,7 +27,7 @@ use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::failure::{Action, classify, no_credentials};
+use crate::failure::{Action, classify, is_access_denied, no_credentials, wants_checksum};
 use crate::services::{Client, Clients};
 use crate::{check_name, check_size, is_name};
 
@@ -93,9 +93,7 @@ impl BucketStore {
     fn put(&self, name: &str, content: &Bytes) -> Result<(), StoreError> {
         let put = || self.run(Action::Create, name, |objects, name| objects.create(name, content.clone()));
         match put() {
-            Err(StoreError::Refused(why))
-                if ["checksum", "content-md5"].iter().any(|word| why.to_lowercase().contains(word)) =>
-            {
+            Err(error) if wants_checksum(&error) => {
                 self.clients.use_checksums();
                 put()
             }
@@ -130,9 +128,8 @@ impl Store for BucketStore {
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
         match self.run(Action::Read, name, Objects::get) {
             // S3 answers so for a missing object if the permission to list is restricted to a prefix.
-            Err(StoreError::Refused(why))
-                if why.contains("403 Forbidden: AccessDenied")
-                    && self.run(Action::List, name, Objects::appears_in_list) == Ok(false) =>
+            Err(error)
+                if is_access_denied(&error) && self.run(Action::List, name, Objects::appears_in_list) == Ok(false) =>
             {
                 Err(StoreError::Missing(name.into()))
             }

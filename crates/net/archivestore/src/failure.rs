@@ -73,6 +73,17 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
     }
 }
 
+/// Whether an error of [`classify`] says that the service takes objects only with a checksum.
+pub(crate) fn wants_checksum(error: &StoreError) -> bool {
+    let StoreError::Refused(why) = error else { return false };
+    ["checksum", "content-md5"].iter().any(|word| why.to_lowercase().contains(word))
+}
+
+/// Whether an error of [`classify`] is S3's refusal for a lack of permissions.
+pub(crate) fn is_access_denied(error: &StoreError) -> bool {
+    matches!(error, StoreError::Refused(why) if why.contains("403 Forbidden: AccessDenied"))
+}
+
 /// For an error of the source of credentials. The bucket has not been asked.
 pub(crate) fn no_credentials(action: Action, name: &str, error: &object_store::Error) -> StoreError {
     let text = error.to_string();

@@ -51,8 +51,8 @@ impl Auth {
     }
 
     /// Whether the server rejected the token and a new one may help. Repeats the same errors as etcd's client library.
-    pub fn needs_new_token(&self, error: &Error) -> bool {
-        match (error.known(), &self.credentials) {
+    pub fn needs_new_token(&self, error: Option<ClientError>) -> bool {
+        match (error, &self.credentials) {
             (Some(ClientError::InvalidAuthToken | ClientError::UserEmpty), Some(_)) => true,
             // Without a token, the user is known by its certificate. The server then reads the auth revision again with
             // each call.

@@ -2,7 +2,7 @@
 
 use std::error::Error as StdError;
 
-use proto::errors::ClientError;
+use proto::errors::{ClientError, DetailedError};
 use tonic::Code;
 
 /// Why a call or a stream failed, or why a client could not be created.
@@ -48,6 +48,20 @@ impl Error {
         }
     }
 
+    /// The kind of an error whose text has figures or names.
+    pub fn detailed(&self) -> Option<DetailedError> {
+        match self {
+            Error::Status { text, .. } => DetailedError::from_text(text),
+            _ => None,
+        }
+    }
+
+    /// Whether the deadline has passed because the connections failed in TLS.
+    pub fn is_tls_failure(&self) -> bool {
+        let Error::DeadlineExceeded { cause: Some(cause) } = self else { return false };
+        ["tls:", "x509:", "handshake"].iter().any(|word| cause.contains(word))
+    }
+
     /// Formats the error like Go's gRPC library: `rpc error: code = X desc = ...`.
     pub fn rpc_text(&self) -> String {
         let text = match self {
@@ -81,7 +95,7 @@ impl StdError for Error {}
 /// errors.
 fn known(text: &str) -> Option<ClientError> {
     use ClientError as E;
-    let error = ClientError::ALL.iter().copied().find(|error| error.text() == text)?;
+    let error = ClientError::from_text(text)?;
     let is_passed_on = matches!(
         error,
         E::InvalidClientAPIVersion

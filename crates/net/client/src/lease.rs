@@ -139,5 +139,5 @@ async fn connect(client: &Client, first: LeaseKeepAliveRequest) -> Result<Open, 
 fn is_permanent(client: &Client, error: &Error) -> bool {
     let no_leader = error.known() == Some(ClientError::NoLeader);
     let is_temporary = matches!(error.code(), Code::Unavailable | Code::Internal);
-    no_leader || !(is_temporary || client.auth.needs_new_token(error) || client.is_for_another_endpoint(error))
+    no_leader || !(is_temporary || client.auth.needs_new_token(error.known()) || client.is_for_another_endpoint(error))
 }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use proto::errors::ClientError;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use tokio::sync::mpsc;
@@ -126,12 +127,10 @@ impl Watch {
 
     /// Whether the server rejected the watch because of its token.
     fn needs_new_token(&self, response: &WatchResponse) -> bool {
-        let text = response.cancel_reason.split_once(" desc = ").map_or("", |(_, text)| text);
-        let error = Error::Status { code: Code::Unknown, text: text.to_owned() };
         response.created
             && response.canceled
             && self.token_failures < TOKEN_FAILURES_MAX
-            && self.client.auth.needs_new_token(&error)
+            && self.client.auth.needs_new_token(ClientError::from_cancel_reason(&response.cancel_reason))
     }
 
     /// Updates the state of the watch. Returns the response if it is for the caller.
@@ -183,7 +182,7 @@ pub fn end_reason(response: &WatchResponse) -> Error {
 /// Whether to resume after this error. Like etcd's client library, only after `Unavailable` and `Internal`, except if
 /// there is no leader; and at another endpoint if a learner has refused.
 fn is_resumable(client: &Client, error: &Error) -> bool {
-    let no_leader = error.known() == Some(proto::errors::ClientError::NoLeader);
+    let no_leader = error.known() == Some(ClientError::NoLeader);
     matches!(error.code(), Code::Unavailable | Code::Internal) && !no_leader || client.is_for_another_endpoint(error)
 }
 

@@ -7,7 +7,7 @@ use super::top::Cost;
 use access::{CallerId, Credentials};
 use audit::{Event, KeyAccess, Kind, Level, Outcome};
 use nonpoison::{Mutex, MutexGuard};
-use proto::errors::ClientError;
+use proto::errors::{ClientError, DetailedError};
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -54,12 +54,16 @@ impl Ending {
         let outcome = match status.code() {
             Code::Ok => Outcome::Ok,
             Code::PermissionDenied | Code::Unauthenticated => Outcome::Denied,
-            _ if denials.iter().any(|denial| denial.text() == status.message()) => Outcome::Denied,
+            _ if ClientError::from_text(status.message()).is_some_and(|error| denials.contains(&error)) => {
+                Outcome::Denied
+            }
             _ => Outcome::Failed,
         };
-        // The rest of this error quotes the value.
-        const INVALID_LIMIT: &str = "etcdserver: invalid limit";
-        let error = if status.message().starts_with(INVALID_LIMIT) { INVALID_LIMIT } else { status.message() };
+        let error = match DetailedError::from_text(status.message()) {
+            // The rest of this error quotes the value.
+            Some(DetailedError::InvalidLimit) => DetailedError::INVALID_LIMIT,
+            _ => status.message(),
+        };
         Ending { error: error.to_owned(), ..Ending::new(outcome, CODES[status.code() as usize]) }
     }
 }

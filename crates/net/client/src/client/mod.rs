@@ -139,7 +139,7 @@ impl Client {
             let mut attempt = 1;
             loop {
                 match self.call_with_token(&token, &call).await {
-                    Err(error) if attempt < ATTEMPTS_MAX && self.auth.needs_new_token(&error) => {}
+                    Err(error) if attempt < ATTEMPTS_MAX && self.auth.needs_new_token(error.known()) => {}
                     result => return result,
                 }
                 if attempt > 1 {
@@ -259,7 +259,7 @@ impl Client {
                 Err(status) => self.report_failure(&connection, &status),
             };
             attempts += 1;
-            if attempts < ATTEMPTS_MAX && self.auth.needs_new_token(&error) {
+            if attempts < ATTEMPTS_MAX && self.auth.needs_new_token(error.known()) {
                 token = self.with_deadline(self.refresh_token(&token)).await??;
             } else if !self.pause_for_retry(attempts, &failure, &error, true).await {
                 return Err(error);

@@ -37,9 +37,11 @@ pub enum Health {
 impl Health {
     /// What the text of an error says about the member. A member refuses such a call before it begins it.
     pub fn of_refusal(text: &str) -> Option<Health> {
-        [(ClientError::NoLeader, Health::Leaderless), (ClientError::NotSupportedForLearner, Health::Learner)]
-            .into_iter()
-            .find_map(|(error, health)| (error.text() == text).then_some(health))
+        match ClientError::from_text(text)? {
+            ClientError::NoLeader => Some(Health::Leaderless),
+            ClientError::NotSupportedForLearner => Some(Health::Learner),
+            _ => None,
+        }
     }
 }
 

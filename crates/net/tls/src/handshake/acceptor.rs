@@ -60,6 +60,8 @@ pub struct RejectedConnection {
     pub error: String,
     /// Not worth a log message: the client has disconnected, or it can't verify this side's generated certificate.
     pub quiet: bool,
+    /// Whether the client has refused this side's certificate.
+    pub has_certificate_alert: bool,
 }
 
 /// For whom a certificate was issued.
@@ -380,13 +382,14 @@ async fn respond_to_plain_http<S: AsyncRead + AsyncWrite + Unpin>(io: &mut S, fi
 
 fn failed(failure: &io::Error) -> RejectedConnection {
     let quiet = failure.kind() == io::ErrorKind::UnexpectedEof;
-    RejectedConnection { quiet, ..RejectedConnection::new(&go_errors::error_text(failure)) }
+    let has_certificate_alert = go_errors::is_certificate_alert(failure);
+    RejectedConnection { quiet, has_certificate_alert, ..RejectedConnection::new(&go_errors::error_text(failure)) }
 }
 
 impl RejectedConnection {
     /// Whether one side has refused the certificate of the other. Port scans and health checks present none.
     pub fn is_for_certificate(&self) -> bool {
-        !self.quiet && (self.certificate.is_some() || go_errors::is_certificate_alert(&self.error))
+        !self.quiet && (self.certificate.is_some() || self.has_certificate_alert)
     }
 
     fn new(error: &str) -> RejectedConnection {

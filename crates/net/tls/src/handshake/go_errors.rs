@@ -40,9 +40,22 @@ fn tls_error_text(error: &Error) -> String {
     }
 }
 
-/// Whether the text of an error says that the other end has refused this side's certificate.
-pub(crate) fn is_certificate_alert(text: &str) -> bool {
-    text.starts_with("remote error: ") && text.contains("certificate")
+/// Whether the other end has refused this side's certificate.
+pub(crate) fn is_certificate_alert(failure: &io::Error) -> bool {
+    use AlertDescription as A;
+    matches!(
+        failure.get_ref().and_then(|inner| inner.downcast_ref::<Error>()),
+        Some(Error::AlertReceived(
+            A::BadCertificate
+                | A::UnsupportedCertificate
+                | A::CertificateRevoked
+                | A::CertificateExpired
+                | A::CertificateUnknown
+                | A::UnknownCA
+                | A::BadCertificateStatusResponse
+                | A::CertificateRequired
+        ))
+    )
 }
 
 /// The other end uses a different protocol.

@@ -10,6 +10,7 @@ use config::LogLevel;
 use httpserver::ConnectionState;
 use memory_budget::Charge;
 use proto::calls::{Flow, Method};
+use proto::errors::DetailedError;
 use proto::quoratepb::SlowRequest;
 use proto::quoratepb::episode::Kind;
 use std::sync::Arc;
@@ -203,7 +204,8 @@ impl Call {
 
     /// Tells the diagnosis of a refusal that a retry won't fix. Other errors are part of normal use, or have findings.
     pub fn note_refusal(&self, refusal: &Status) {
-        let is_too_large = refusal.code() == Code::ResourceExhausted && refusal.message().contains("larger than max");
+        let is_too_large = refusal.code() == Code::ResourceExhausted
+            && DetailedError::from_text(refusal.message()) == Some(DetailedError::MessageTooLarge);
         // Health checks read a key, and count a refusal as success.
         let is_forbidden = refusal.code() == Code::PermissionDenied && self.method.row().changes.is_write();
         // `etcdctl doctor` also asks without a login.

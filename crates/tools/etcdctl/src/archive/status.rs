@@ -62,7 +62,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = began.elapsed();
             found = match ask(ctx, clients, &found.endpoint).await? {
-                Ok(again) if again.status.is_authoritative() && found.status.error != ARCHIVE_LACKS_V2_KEYS => again,
+                Ok(again) if again.status.is_authoritative() && !found.status.lacks_v2_keys() => again,
                 _ => find_writer(ctx, clients).await?,
             };
         }
@@ -156,7 +156,7 @@ async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit
 
 /// A writer of release 0.4.0 does not notice keys of the v2 API, but every later member does.
 fn with_v2_error(mut writer: Found, others: &[Found]) -> Found {
-    if writer.status.error.is_empty() && others.iter().any(|other| other.status.error == ARCHIVE_LACKS_V2_KEYS) {
+    if writer.status.error.is_empty() && others.iter().any(|other| other.status.lacks_v2_keys()) {
         ARCHIVE_LACKS_V2_KEYS.clone_into(&mut writer.status.error);
     }
     writer

@@ -19,8 +19,37 @@ const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Members wait this long for each other at most, which comes on top of the command's timeout.
 const GATHERING_TIME: Duration = Duration::from_secs(5);
 
-pub const NO_CONNECTION: &str = "no connection in time";
-pub const PROXY: &str = "it is a proxy that hides the members; name a member";
+/// Why an endpoint gives no facts.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum NoAnswer {
+    #[error("no connection in time")]
+    NoConnection,
+    #[error("it is a proxy that hides the members; name a member")]
+    Proxy,
+    #[error("{LOGIN_TIMEOUT}")]
+    LateLogin,
+    /// Has the kinds of the findings.
+    #[error("{LOGIN_TIMEOUT}; the member's metrics have the findings {0}")]
+    LateLoginWithFindings(String),
+    #[error(transparent)]
+    Call(#[from] Error),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl NoAnswer {
+    pub fn is_late_login(&self) -> bool {
+        matches!(self, NoAnswer::LateLogin | NoAnswer::LateLoginWithFindings(_))
+    }
+
+    /// The error of etcd with which the member has refused a call.
+    pub fn refusal(&self) -> Option<ClientError> {
+        match self {
+            NoAnswer::Call(error) => error.known(),
+            _ => None,
+        }
+    }
+}
 
 pub struct Answer {
     /// 0 if it is unknown.
@@ -69,8 +98,7 @@ impl Answer {
     }
 }
 
-/// Fails with the reason.
-pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
+pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, NoAnswer> {
     tokio::select! {
         answer = ask_as_user(ctx, endpoint) => answer,
         Some(answer) = ask_leaderless(ctx, endpoint), if ctx.has_secret() => Ok(answer),
@@ -83,18 +111,18 @@ async fn ask_leaderless(ctx: &Context, endpoint: &str) -> Option<Answer> {
     diagnose(ctx, client).await.ok().filter(|answer| answer.leader().is_none())
 }
 
-async fn ask_as_user(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
+async fn ask_as_user(ctx: &Context, endpoint: &str) -> Result<Answer, NoAnswer> {
     let client = connect(ctx, endpoint, true).await?;
     let is_late = match client.login().await {
         Ok(()) => return ask_with(ctx, endpoint, client).await,
         // A login needs a leader, and a voter.
         Err(error) if has_timed_out(&error) || error.code() == Code::FailedPrecondition => has_timed_out(&error),
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(error.into()),
     };
     let anonymous = ask_with(ctx, endpoint, connect(ctx, endpoint, false).await?).await;
     let should_log_in = match &anonymous {
         Ok(answer) => answer.leader().is_some() && answer.is_voter(),
-        Err(error) => error.contains(ClientError::UserEmpty.text()),
+        Err(error) => error.refusal() == Some(ClientError::UserEmpty),
     };
     if is_late && should_log_in {
         ask_with_long_timeout(ctx, endpoint, client, anonymous.ok()).await
@@ -114,7 +142,7 @@ async fn ask_with_long_timeout(
     endpoint: &str,
     client: Client,
     anonymous: Option<Answer>,
-) -> Result<Answer, String> {
+) -> Result<Answer, NoAnswer> {
     let loses_leader = async {
         loop {
             tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
@@ -140,8 +168,8 @@ async fn ask_with_long_timeout(
     // The metrics need no login. Without them, the cause stays unknown.
     let page = metrics_page(ctx, endpoint).await.unwrap_or_default();
     match Vec::from_iter(Metrics(&page).finding_kinds()).join(", ") {
-        kinds if kinds.is_empty() => Err(LOGIN_TIMEOUT.to_owned()),
-        kinds => Err(format!("{LOGIN_TIMEOUT}; the member's metrics have the findings {kinds}")),
+        kinds if kinds.is_empty() => Err(NoAnswer::LateLogin),
+        kinds => Err(NoAnswer::LateLoginWithFindings(kinds)),
     }
 }
 
@@ -149,10 +177,10 @@ pub fn late_login() -> Attempt {
     Attempt { error: LOGIN_TIMEOUT.to_owned(), ..Attempt::default() }
 }
 
-async fn ask_with(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, String> {
+async fn ask_with(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, NoAnswer> {
     match diagnose(ctx, client.clone()).await {
         Err(error) if error.code() == Code::Unimplemented => ask_etcd(ctx, endpoint, client).await,
-        answer => answer.map_err(|error| error.to_string()),
+        answer => Ok(answer?),
     }
 }
 
@@ -164,8 +192,8 @@ async fn diagnose(ctx: &Context, client: Client) -> Result<Answer, Error> {
 }
 
 /// Fails at the first refusal, where a call would try again until its deadline.
-pub async fn connect(ctx: &Context, endpoint: &str, logs_in: bool) -> Result<Client, String> {
-    let client = ctx.quiet_client(endpoint, logs_in).map_err(|error| error.to_string())?;
+pub async fn connect(ctx: &Context, endpoint: &str, logs_in: bool) -> Result<Client, NoAnswer> {
+    let client = ctx.quiet_client(endpoint, logs_in).map_err(|error| NoAnswer::Other(error.to_string()))?;
     let failed = async {
         loop {
             tokio::time::sleep(DIAL_CHECK_INTERVAL).await;
@@ -178,13 +206,13 @@ pub async fn connect(ctx: &Context, endpoint: &str, logs_in: bool) -> Result<Cli
         if ctx.dial_timeout().is_zero() { ctx.deadline() } else { tokio::time::Instant::now() + ctx.dial_timeout() };
     tokio::select! {
         _connection = client.connection() => {}
-        failure = failed => return Err(failure),
-        () = tokio::time::sleep_until(deadline) => return Err(NO_CONNECTION.to_owned()),
+        failure = failed => return Err(NoAnswer::Other(failure)),
+        () = tokio::time::sleep_until(deadline) => return Err(NoAnswer::NoConnection),
     }
     Ok(client)
 }
 
-async fn ask_etcd(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, String> {
+async fn ask_etcd(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, NoAnswer> {
     let timed = client.until(Some(ctx.deadline()));
     let (status, list, page) = tokio::join!(
         timed.call(&methods::STATUS, StatusRequest {}),
@@ -196,11 +224,11 @@ async fn ask_etcd(ctx: &Context, endpoint: &str, client: Client) -> Result<Answe
         Ok(status) => {
             (status.header.unwrap_or_default().cluster_id, diagnosis::facts::of_status(&status, "it runs etcd"))
         }
-        Err(error) => (0, leaderless(&metrics, &error).ok_or_else(|| error.to_string())?),
+        Err(error) => (0, leaderless(&metrics, &error).ok_or(error)?),
     };
     let members = list.map(|list| list.members).unwrap_or_default();
     if members.iter().any(|member| member.peer_urls.is_empty()) {
-        return Err(PROXY.to_owned());
+        return Err(NoAnswer::Proxy);
     }
     metrics.complete(&mut facts, &members);
     let (member_id, members_index) = (facts.id, facts.applied_index);

@@ -2,12 +2,12 @@
 //! them.
 
 use cli::exit::Exit;
-use diagnosis::facts::{LOGIN_TIMEOUT, is_same};
+use diagnosis::facts::is_same;
 use futures_util::future::join_all;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts, Trial};
 
-use super::endpoint::{self, Answer};
+use super::endpoint::{self, Answer, NoAnswer};
 use crate::context::Context;
 
 pub struct Survey {
@@ -21,16 +21,19 @@ impl Survey {
     pub async fn take(ctx: &Context, asks_all: bool) -> Result<Survey, Exit> {
         let mut survey = Survey { facts: ClusterFacts::default(), answers: Vec::new() };
         let answers = join_all(ctx.endpoints().iter().map(|endpoint| endpoint::ask(ctx, endpoint))).await;
+        let mut failures = Vec::new();
         for (endpoint, answer) in ctx.endpoints().iter().cloned().zip(answers) {
             match answer {
                 Ok(answer) => survey.add(endpoint, answer).map_err(Exit::error)?,
-                Err(error) => survey.facts.failed_endpoints.push(FailedEndpoint { endpoint, error }),
+                Err(error) => failures.push((endpoint, error)),
             }
         }
-        let has_late_login = survey.facts.failed_endpoints.iter().any(|failed| failed.error.starts_with(LOGIN_TIMEOUT));
+        let has_late_login = failures.iter().any(|(_, error)| error.is_late_login());
         if survey.answers.is_empty() && !has_late_login {
-            return Err(Exit::error(no_answer(&survey.facts.failed_endpoints)));
+            return Err(Exit::error(no_answer(&failures)));
         }
+        let failed = |(endpoint, error): (String, NoAnswer)| FailedEndpoint { endpoint, error: error.to_string() };
+        survey.facts.failed_endpoints.extend(failures.into_iter().map(failed));
         survey.ask_others(ctx, asks_all).await;
         if survey.facts.members.is_empty() && survey.facts.facts.iter().any(|facts| facts.leader != 0) {
             return Err(Exit::error(
@@ -89,15 +92,16 @@ impl Survey {
         let ask =
             async |url: &String| match self.facts.failed_endpoints.iter().find(|failed| is_same(&failed.endpoint, url))
             {
-                Some(failed) => Err(failed.error.clone()),
+                // It is reported as a failed endpoint, so it must not count as silent below.
+                Some(failed) => Err(NoAnswer::Other(failed.error.clone())),
                 None => endpoint::ask(ctx, url).await,
             };
         let answers = join_all(urls.iter().map(|(_, url)| ask(url))).await;
         for ((id, url), answer) in urls.into_iter().zip(answers) {
-            let is_named = self.facts.failed_endpoints.iter().any(|failed| is_same(&failed.endpoint, &url));
-            let is_silent = !is_named && answer.as_ref().is_err_and(|reason| reason == endpoint::NO_CONNECTION);
+            let is_silent = matches!(answer, Err(NoAnswer::NoConnection));
             // A URL such as `http://localhost:2379` leads to another member on each machine.
             let answer = answer
+                .map_err(|error| error.to_string())
                 .and_then(|answer| Some(answer).filter(|it| it.member_id == id).ok_or("another member answers".into()));
             if let Err(reason) = answer.and_then(|answer| self.add(url.clone(), answer)) {
                 // A second attempt would only take more time.
@@ -129,11 +133,11 @@ impl Survey {
     }
 }
 
-fn no_answer(failures: &[FailedEndpoint]) -> String {
-    let lines: String = failures.iter().map(|failed| format!("\n  {}: {}", failed.endpoint, failed.error)).collect();
+fn no_answer(failures: &[(String, NoAnswer)]) -> String {
+    let lines: String = failures.iter().map(|(endpoint, error)| format!("\n  {endpoint}: {error}")).collect();
     let advice = match failures {
-        [only] if only.error == endpoint::PROXY => "",
-        _ if failures.iter().any(|failed| failed.error.starts_with("etcdserver:")) => {
+        [(_, NoAnswer::Proxy)] => "",
+        _ if failures.iter().any(|(_, error)| error.refusal().is_some()) => {
             "\nThe cluster has users: check --user and the password."
         }
         _ => {

@@ -18,7 +18,7 @@ use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{Attempt, ClusterFacts, Trial};
 use tokio::time::Instant;
 
-use super::endpoint::{self, Answer};
+use super::endpoint::{self, Answer, NoAnswer};
 use crate::context::Context;
 use crate::maintenance::alarm::alarms;
 
@@ -50,9 +50,9 @@ pub async fn run(ctx: &Context, facts: &mut ClusterFacts, answers: &[(String, An
         let trial = Trial { member_id, endpoint, ..Trial::default() };
         let is_learner = facts.members.iter().any(|member| member.id == member_id && member.is_learner);
         let connected = tokio::time::timeout(TIMEOUT, endpoint::connect(ctx, &trial.endpoint, !is_learner)).await;
-        let client = match connected.unwrap_or_else(|_| Err(endpoint::NO_CONNECTION.to_owned())) {
+        let client = match connected.unwrap_or(Err(NoAnswer::NoConnection)) {
             Ok(client) => client,
-            Err(error) => return Err(Trial { error, ..trial }),
+            Err(error) => return Err(Trial { error: error.to_string(), ..trial }),
         };
         let logs_in = client.config().credentials.is_some() && facts.facts.iter().any(|facts| facts.has_users);
         match tokio::time::timeout(TIMEOUT, open(client, facts, cluster_id, &trial)).await {

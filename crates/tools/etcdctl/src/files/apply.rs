@@ -9,7 +9,7 @@ use client::{Code, Error, methods};
 use ctl_common::archive::progress::ProgressLine;
 use gotext::{human_bytes, quote_bytes};
 use prost::Message;
-use proto::errors::ClientError;
+use proto::errors::{ClientError, DetailedError};
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, TxnRequest, TxnResponse};
@@ -116,7 +116,7 @@ fn is_transient(error: &Error) -> bool {
 fn advice(error: &Error, deletes_last: bool) -> &'static str {
     match error {
         _ if is_transient(error) => AGAIN,
-        _ if deletes_last && error.to_string().contains("quota of prefix") => {
+        _ if deletes_last && error.detailed() == Some(DetailedError::PrefixQuotaExceeded) => {
             " --delete-first makes room before it adds keys."
         }
         _ => "",
@@ -161,7 +161,7 @@ async fn changed_key(ctx: &Context, txn: &TxnRequest) -> String {
 
 fn explain(error: &Error, txn: &TxnRequest) -> String {
     let is_too_large =
-        error.known() == Some(ClientError::RequestTooLarge) || error.to_string().contains("larger than max");
+        error.known() == Some(ClientError::RequestTooLarge) || error.detailed() == Some(DetailedError::MessageTooLarge);
     let is_denied = error.known() == Some(ClientError::PermissionDenied);
     match &txn.compare[..] {
         [only] if is_too_large => {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cli::exit::Exit;
 use client::{Client, Code, Error, methods};
 use ctl_common::key_range::{prefix_denied, prefix_range};
-use proto::errors::ClientError;
+use proto::errors::{ClientError, DetailedError};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 
@@ -94,7 +94,10 @@ impl<'a> Pages<'a> {
     async fn call(&mut self) -> Result<RangeResponse, Error> {
         while self.request.limit > 1 {
             match self.bounded.until(Some(self.ctx.deadline())).call(&methods::RANGE, self.request.clone()).await {
-                Err(Error::Status { code: Code::ResourceExhausted, text }) if text.contains("larger than max") => {
+                Err(error)
+                    if error.code() == Code::ResourceExhausted
+                        && error.detailed() == Some(DetailedError::MessageTooLarge) =>
+                {
                     self.request.limit = (self.request.limit / 8).max(1);
                 }
                 outcome => return outcome,

@@ -1,6 +1,7 @@
 //! The second phase of a mirror: applies changes in order of revision.
 
 use client::{Code, end_reason};
+use proto::errors::ClientError;
 use proto::etcdserverpb::WatchCreateRequest;
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
@@ -74,7 +75,7 @@ impl Mirror {
 /// Converts the error of a compacted watch to that of a call, so that [`client::Error::known`] recognizes it.
 fn as_call_error(reason: client::Error) -> client::Error {
     let text = reason.to_string();
-    if text == proto::errors::ClientError::Compacted.text() {
+    if ClientError::from_text(&text) == Some(ClientError::Compacted) {
         return client::Error::Status { code: Code::OutOfRange, text };
     }
     reason

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use client::{Client, Code, Config, methods, streams};
-use proto::etcdserverpb::{MemberListRequest, SnapshotRequest, SnapshotResponse, StatusRequest};
+use proto::etcdserverpb::{AlarmType, MemberListRequest, SnapshotRequest, SnapshotResponse, StatusRequest};
 use proto::quoratepb::{DiagnoseRequest, IntegrityFacts};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout};
@@ -39,15 +39,15 @@ async fn summary(unlimited: &Client, endpoint: &str) -> Result<Summary, Failure>
         client.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: false }).await.unwrap_or_default();
     let voters = members.members.iter().filter(|member| !member.is_learner);
     let header = status.header.unwrap_or_default();
-    let corrupt = format!("memberID:{} alarm:CORRUPT", header.member_id);
-    if status.errors.iter().any(|error| error.trim() == corrupt) {
+    let alarms = status.alarms();
+    if alarms.iter().any(|alarm| alarm.member_id == header.member_id && alarm.alarm() == AlarmType::Corrupt) {
         return Err(CORRUPT.into());
     }
     let integrity = integrity_of(unlimited, header.member_id).await.unwrap_or_default();
     if integrity::is_refuted(&integrity) {
         return Err("its data differs from that of other members; stop it, and name its data directory".into());
     }
-    let has_alarms = status.errors.iter().any(|error| error.contains("alarm:"));
+    let has_alarms = !alarms.is_empty();
     Ok(Summary {
         name: endpoint.to_owned(),
         kind: Kind::Member { id: header.member_id, has_leader: status.leader != 0 },
@@ -75,8 +75,8 @@ async fn integrity_of(client: &Client, member_id: u64) -> Option<IntegrityFacts>
 /// A login needs a majority, so there are no flags for one.
 fn explained(error: client::Error) -> Failure {
     if let client::Error::DeadlineExceeded { cause: Some(cause) } = &error {
-        let is_tls = ["tls:", "x509:", "handshake"].iter().any(|word| cause.contains(word));
-        return format!("{cause}{}", if is_tls { "; check --cacert, --cert and --key" } else { "" }).into();
+        return format!("{cause}{}", if error.is_tls_failure() { "; check --cacert, --cert and --key" } else { "" })
+            .into();
     }
     match error.code() {
         Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument => {

@@ -51,9 +51,26 @@ impl std::fmt::Display for ArchiveProblem {
 }
 
 /// Why a member has not answered a call.
+#[derive(Debug, thiserror::Error)]
 enum Failure {
+    #[error("{0}")]
     NoConnection(String),
-    Call(String),
+    #[error(transparent)]
+    Call(client::Error),
+}
+
+/// No member has answered. Has the failure that says most.
+#[derive(Debug, thiserror::Error)]
+#[error("no member answers ({url}: {failure})")]
+struct NoAnswer {
+    url: Url,
+    failure: Failure,
+}
+
+impl From<NoAnswer> for String {
+    fn from(error: NoAnswer) -> String {
+        error.to_string()
+    }
 }
 
 pub struct Live {
@@ -147,12 +164,14 @@ impl Live {
     pub fn refuses_password(&self) -> bool {
         let Some(password) = self.password.clone() else { return false };
         let request = AuthenticateRequest { name: super::names::ROOT.into(), password };
-        self.ask(&methods::AUTHENTICATE, &request, CALL_TIMEOUT)
-            .is_err_and(|why| why.contains("invalid user ID or password"))
+        let Err(NoAnswer { failure, .. }) = self.ask(&methods::AUTHENTICATE, &request, CALL_TIMEOUT) else {
+            return false;
+        };
+        matches!(failure, Failure::Call(error) if error.known() == Some(ClientError::AuthFailed))
     }
 
     /// Asks all members at once. There is at least one answer, or else the error that says most.
-    fn ask<Req, Res>(&self, method: &Method<Req, Res>, request: &Req, limit: Duration) -> Result<Vec<Res>, String>
+    fn ask<Req, Res>(&self, method: &Method<Req, Res>, request: &Req, limit: Duration) -> Result<Vec<Res>, NoAnswer>
     where
         Req: Message + Clone + 'static,
         Res: Message + Default + 'static,
@@ -175,7 +194,7 @@ impl Live {
                 }
                 (answer, _) => answer,
             };
-            answer.map_err(|error| Failure::Call(error.to_string()))
+            answer.map_err(Failure::Call)
         };
         let results: Vec<Result<Res, Failure>> = self.runtime.block_on(join_all(self.urls.iter().map(&ask_one)));
         if results.iter().any(Result::is_ok) {
@@ -183,9 +202,9 @@ impl Live {
         }
         let failures = self.urls.iter().zip(results).filter_map(|(url, result)| Some((url, result.err()?)));
         // A member that is down must not hide why the others refuse the call.
-        let (url, Failure::Call(why) | Failure::NoConnection(why)) =
+        let (url, failure) =
             failures.min_by_key(|(_, failure)| matches!(failure, Failure::NoConnection(_))).expect("there is a member");
-        Err(format!("no member answers ({url}: {why})"))
+        Err(NoAnswer { url: url.clone(), failure })
     }
 }
 

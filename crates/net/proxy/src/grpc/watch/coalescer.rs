@@ -309,8 +309,10 @@ impl Coalescer {
         };
         let ending = group.watchers.iter().filter(|(_, watcher)| !goes_on(watcher));
         let ending: Vec<_> = ending.map(|(id, watcher)| (*id, watcher.pending_create.is_some())).collect();
-        let token_errors = [ClientError::InvalidAuthToken, ClientError::AuthOldRevision, ClientError::UserEmpty];
-        let lacks_token = token_errors.iter().any(|error| response.cancel_reason.ends_with(error.text()));
+        let lacks_token = matches!(
+            ClientError::from_cancel_reason(&response.cancel_reason),
+            Some(ClientError::InvalidAuthToken | ClientError::AuthOldRevision | ClientError::UserEmpty)
+        );
         for (watcher_id, is_new) in ending {
             if is_new {
                 let pending_create = self.remove_watcher(watcher_id).and_then(|watcher| watcher.pending_create);
