@@ -4,7 +4,7 @@
 //! The cluster can commit if a majority of its voters is ready and every pair of them is connected. It is not enough
 //! that one voter reaches a majority: if its log is shorter than another voter's, neither of the two can be elected.
 //!
-//! Each verdict is a sentence that gives the reason.
+//! Each answer has a sentence that gives the reason.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +23,34 @@ pub enum Unchecked<'a> {
     Allow,
 }
 
+/// Whether members may be stopped, with the reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Safe(String),
+    /// Nothing speaks against it, but something that it rests on was not checked. That counts as no.
+    Uncertain(String),
+    Unsafe(String),
+}
+
+impl Verdict {
+    pub fn is_safe(&self) -> bool {
+        matches!(self, Verdict::Safe(_))
+    }
+
+    pub fn reason(&self) -> &str {
+        let (Verdict::Safe(reason) | Verdict::Uncertain(reason) | Verdict::Unsafe(reason)) = self;
+        reason
+    }
+
+    /// Fails with the reason unless it is safe.
+    pub fn require_safe(self) -> Result<(), String> {
+        match self {
+            Verdict::Safe(_) => Ok(()),
+            Verdict::Uncertain(reason) | Verdict::Unsafe(reason) => Err(reason),
+        }
+    }
+}
+
 /// How many voters may fail, whichever they are. `None` if the cluster is not certain to commit even with all of them.
 ///
 /// The number is exact. The largest linked groups of ready voters have a voter in common as long as they are majorities
@@ -34,18 +62,20 @@ pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
 }
 
 /// Whether the cluster keeps working without the member, and the member can start again.
-pub fn can_stop(members: &[MemberReadiness], id: u64, unchecked: Unchecked<'_>) -> Result<String, String> {
-    let verdict = can_lose(members, id)?;
-    let row = find(members, id)?;
+pub fn can_stop(members: &[MemberReadiness], id: u64, unchecked: Unchecked<'_>) -> Verdict {
+    let (yes, row) = match (can_lose(members, id), find(members, id)) {
+        (Ok(yes), Ok(row)) => (yes, row),
+        (Err(reason), _) | (_, Err(reason)) => return Verdict::Unsafe(reason),
+    };
     if let Some(why) = restart_obstacle(members, row) {
-        return Err(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row)));
+        return Verdict::Unsafe(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row)));
     }
     let mut gaps = Gaps::default();
     if is_voter(row) {
         gaps.add_start(row);
         gaps.add_rest_without(members, id);
     }
-    gaps.judge(verdict, &format!("it is not certain that {} can stop", name_in(row)), unchecked)
+    gaps.judge(yes, &format!("it is not certain that {} can stop", name_in(row)), unchecked)
 }
 
 /// Whether the cluster keeps working if the member fails but stays in the member list.
@@ -59,22 +89,24 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
 
 /// Whether all voters are ready and can be restarted one at a time. A cluster of one or two voters is always
 /// unavailable during a restart, so there it is enough that each voter can start again.
-pub fn can_restart_one_by_one(members: &[MemberReadiness], unchecked: Unchecked<'_>) -> Result<String, String> {
+pub fn can_restart_one_by_one(members: &[MemberReadiness], unchecked: Unchecked<'_>) -> Verdict {
     let voters = || members.iter().filter(|row| is_voter(row));
     let unready = not_ready(voters()).map(|(name, reason)| format!("{name} is not ready: {reason}"));
     let unready: Vec<String> = unready.collect();
     if !unready.is_empty() {
-        return Err(unready.join("; "));
+        return Verdict::Unsafe(unready.join("; "));
     }
     let has_margin = voters().count() > majority(voters().count());
     let mut gaps = Gaps::default();
     for row in voters() {
         if let Some(why) = restart_obstacle(members, row) {
-            return Err(format!("{} cannot stop: {why}", name_in(row)));
+            return Verdict::Unsafe(format!("{} cannot stop: {why}", name_in(row)));
         }
         gaps.add_start(row);
         if has_margin {
-            can_lose(members, id_of(row))?;
+            if let Err(reason) = can_lose(members, id_of(row)) {
+                return Verdict::Unsafe(reason);
+            }
             gaps.add_rest_without(members, id_of(row));
         }
     }
@@ -150,7 +182,7 @@ impl Gaps {
         self.links.extend(ready.iter().copied().filter(|one| has_unproven_link(one)).map(name_in));
     }
 
-    fn judge(self, yes: String, doubt: &str, unchecked: Unchecked<'_>) -> Result<String, String> {
+    fn judge(self, yes: String, doubt: &str, unchecked: Unchecked<'_>) -> Verdict {
         let kinds = [
             ("the files for the next start of", self.start),
             ("damage and free space on", self.data),
@@ -161,9 +193,9 @@ impl Gaps {
             kinds.map(|(what, names)| format!("{what} {}", Vec::from_iter(names).join(", "))).collect();
         let gaps = gaps.join("; ");
         match unchecked {
-            _ if gaps.is_empty() => Ok(yes),
-            Unchecked::Allow => Ok(format!("{yes}; not checked: {gaps}")),
-            Unchecked::Refuse(next_step) => Err(format!(
+            _ if gaps.is_empty() => Verdict::Safe(yes),
+            Unchecked::Allow => Verdict::Safe(format!("{yes}; not checked: {gaps}")),
+            Unchecked::Refuse(next_step) => Verdict::Uncertain(format!(
                 "{doubt}. Not checked: {gaps}. Members of etcd and of Quorate up to 0.4.0 can't check this, and a slow disk or \
                  link may need another attempt. {next_step}"
             )),
@@ -245,12 +277,12 @@ mod tests {
 
     const STRICT: Unchecked<'_> = Unchecked::Refuse("Ask.");
 
-    fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
-        super::can_stop(members, id, STRICT)
+    fn can_stop(members: &[MemberReadiness], id: u64) -> Result<(), String> {
+        super::can_stop(members, id, STRICT).require_safe()
     }
 
     fn can_restart_one_by_one(members: &[MemberReadiness]) -> Result<(), String> {
-        super::can_restart_one_by_one(members, STRICT).map(drop)
+        super::can_restart_one_by_one(members, STRICT).require_safe()
     }
 
     /// The voters m1, m2 and so on, and one learner.
@@ -345,20 +377,20 @@ mod tests {
         let mut rows = rows(3, &[], &[]);
         rows[1] = MemberReadiness::new(rows[1].member.clone().unwrap(), Readiness::Ready);
         let gaps = "damage and free space on m2; large writes between m2, m3";
-        let refusal = can_stop(&rows, 1).unwrap_err();
+        let Verdict::Uncertain(refusal) = super::can_stop(&rows, 1, STRICT) else { panic!("something is unchecked") };
         assert!(
             refusal.starts_with(&format!("it is not certain that m1 can stop. Not checked: {gaps}. ")),
             "{refusal}"
         );
         assert!(refusal.ends_with(" Ask."), "{refusal}");
         let verdict = format!("m1 can stop: 2 other voters are ready, and a majority is 2; not checked: {gaps}");
-        assert_eq!(super::can_stop(&rows, 1, Unchecked::Allow), Ok(verdict));
+        assert_eq!(super::can_stop(&rows, 1, Unchecked::Allow), Verdict::Safe(verdict));
         assert!(can_stop(&rows, 2).unwrap_err().contains("Not checked: the files for the next start of m2. "));
         assert!(
-            can_restart_one_by_one(&rows).is_err() && super::can_restart_one_by_one(&rows, Unchecked::Allow).is_ok()
+            can_restart_one_by_one(&rows).is_err() && super::can_restart_one_by_one(&rows, Unchecked::Allow).is_safe()
         );
         rows[2].set_readiness(Readiness::NotReady("down"));
-        assert!(super::can_stop(&rows, 1, Unchecked::Allow).is_err());
+        std::assert_matches!(super::can_stop(&rows, 1, Unchecked::Allow), Verdict::Unsafe(_));
     }
 
     #[test]
@@ -366,10 +398,10 @@ mod tests {
         let verdict = |voters| {
             let mut rows = rows(voters, &[], &[]);
             rows[1].proven_links.retain(|to| *to != 3);
-            can_stop(&rows, 1)
+            super::can_stop(&rows, 1, STRICT)
         };
-        assert!(verdict(3).unwrap_err().contains("Not checked: large writes between m2, m3. "));
-        assert_eq!(verdict(5), Ok("m1 can stop: 4 other voters are ready, and a majority is 3".to_owned()));
+        assert!(verdict(3).require_safe().unwrap_err().contains("Not checked: large writes between m2, m3. "));
+        assert_eq!(verdict(5), Verdict::Safe("m1 can stop: 4 other voters are ready, and a majority is 3".to_owned()));
     }
 
     #[test]

@@ -53,7 +53,7 @@ fn a_stop_is_refused_if_a_check_is_missing() {
     let refusal = |change: fn(&mut ClusterFacts)| {
         let mut cluster = healthy();
         change(&mut cluster);
-        autopilot::readiness::can_stop(&crate::readiness(&cluster), 11, STRICT).unwrap_err()
+        autopilot::readiness::can_stop(&crate::readiness(&cluster), 11, STRICT).require_safe().unwrap_err()
     };
     assert!(refusal(|cluster| cluster.facts[1].has_parsed_start_files = false).contains("next start of m1."));
     assert!(refusal(|cluster| cluster.facts[0].links[1].carries_largest_write = false).contains("between m0, m2."));
@@ -146,7 +146,7 @@ fn a_member_that_has_skipped_its_probes_is_no_part_of_the_margin() {
     let mut cluster = healthy();
     (cluster.facts[1].write, cluster.facts[1].read) = (None, None);
     assert_eq!(diagnose(&cluster).failures_tolerated, 0);
-    assert!(autopilot::readiness::can_stop(&crate::readiness(&cluster), 12, STRICT).is_err());
+    assert!(!autopilot::readiness::can_stop(&crate::readiness(&cluster), 12, STRICT).is_safe());
 }
 
 #[test]
@@ -395,7 +395,7 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         let rows = crate::readiness(&cluster);
         (
             diagnose(&cluster).failures_tolerated,
-            [10, 11, 12].map(|id| autopilot::readiness::can_stop(&rows, id, STRICT).is_ok()),
+            [10, 11, 12].map(|id| autopilot::readiness::can_stop(&rows, id, STRICT).is_safe()),
         )
     };
     assert_eq!(verdicts(|_| ()), (1, [true; 3]));

@@ -25,8 +25,8 @@ pub(super) async fn health(context: &Context, uri: &Uri) -> Response<Body> {
 }
 
 pub(super) async fn can_stop(context: &Context) -> Response<Body> {
-    let advice = context.status.can_stop().await;
-    plain_text(if advice.is_safe { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, &advice.reason)
+    let verdict = context.status.can_stop().await;
+    plain_text(if verdict.is_safe() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, verdict.reason())
 }
 
 /// The reason why the member is unhealthy, or `None`. Many installations restart a member that fails this check, so a

@@ -32,6 +32,7 @@ use self::v2::V2;
 use self::v2::path::{self, RequestPath};
 use access::table;
 use activity::Recorder;
+use autopilot::readiness::Verdict;
 use config::Config;
 use grpc::leader::UnreachableLeader;
 use httpserver::{ConnectionState, PagePolicy};
@@ -45,12 +46,6 @@ pub const IDENTITY_PATH: &str = "/quorate/identity";
 
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Whether the other members are a majority without this one.
-pub struct StopAdvice {
-    pub is_safe: bool,
-    pub reason: String,
-}
-
 /// What the HTTP endpoints need from the member.
 pub trait Status: Send + Sync + 'static {
     fn has_leader(&self) -> bool;
@@ -63,8 +58,8 @@ pub trait Status: Send + Sync + 'static {
     fn check_forwarding(&self) -> Pending<'_, Result<(), UnreachableLeader>> {
         Box::pin(async { Ok(()) })
     }
-    fn can_stop(&self) -> Pending<'_, StopAdvice> {
-        Box::pin(async { StopAdvice { is_safe: false, reason: "this is not a member".to_owned() } })
+    fn can_stop(&self) -> Pending<'_, Verdict> {
+        Box::pin(async { Verdict::Unsafe("this is not a member".to_owned()) })
     }
     /// Whether authentication was asked for, and is still off.
     fn awaits_authentication(&self) -> bool {

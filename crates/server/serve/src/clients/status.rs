@@ -4,7 +4,7 @@ use crate::join::other_clusters::identity_of;
 use activity::Activity;
 use activity::usage::Accounting;
 use archive_driver::SharedArchiveState;
-use autopilot::readiness::Unchecked;
+use autopilot::readiness::{Unchecked, Verdict};
 use diagnosis_driver::Doctor;
 use grpc::leader::UnreachableLeader;
 use member::failure::Failure;
@@ -18,8 +18,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::metrics::{ArchiveScrape, CallerMetrics, DiagnosisScrape, MemberAlarm, Metrics, Op, Scrape, V2Store};
+use web::Pending;
 use web::{Alarm, Read, Status, Versions};
-use web::{Pending, StopAdvice};
 
 /// Everybody may request the page of metrics, so its findings may be this old.
 const FINDINGS_AGE_MAX: Duration = Duration::from_secs(2);
@@ -75,15 +75,14 @@ impl Status for MemberStatus {
         Box::pin(grpc::leader::check_path(&self.handle))
     }
 
-    fn can_stop(&self) -> Pending<'_, StopAdvice> {
+    fn can_stop(&self) -> Pending<'_, Verdict> {
         Box::pin(async {
             let Some(members) = self.doctor.readiness().await else {
-                return StopAdvice { is_safe: false, reason: ClientError::Stopped.to_string() };
+                return Verdict::Unsafe(ClientError::Stopped.to_string());
             };
             let unchecked =
                 Unchecked::Refuse("To go on without these checks, ask `etcdctl member can-stop --allow-unchecked`");
-            let outcome = autopilot::readiness::can_stop(&members, self.handle.member_id(), unchecked);
-            StopAdvice { is_safe: outcome.is_ok(), reason: outcome.unwrap_or_else(|reason| reason) }
+            autopilot::readiness::can_stop(&members, self.handle.member_id(), unchecked)
         })
     }
 

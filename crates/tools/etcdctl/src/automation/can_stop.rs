@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use autopilot::readiness::Verdict;
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag, print};
 use ctl_common::archive::wants_json;
@@ -38,17 +39,19 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             let rows = cluster.readiness().await?;
             let member = find(rows.iter().filter_map(|row| row.member.as_ref()), &invocation.text(0))?;
             match autopilot::readiness::can_stop(&rows, member.id, unchecked(invocation)) {
-                Err(reason) if Instant::now() < deadline => Err(Halt::Wait(reason)),
+                Verdict::Unsafe(reason) | Verdict::Uncertain(reason) if Instant::now() < deadline => {
+                    Err(Halt::Wait(reason))
+                }
                 verdict => Ok(verdict),
             }
         });
         let verdict = verdict.await?;
-        let (Ok(reason) | Err(reason)) = &verdict;
+        let reason = verdict.reason();
         if is_json {
-            print(&format!("{}\n", json!({"can_stop": verdict.is_ok(), "reason": reason})))?;
-        } else if verdict.is_ok() {
+            print(&format!("{}\n", json!({"can_stop": verdict.is_safe(), "reason": reason})))?;
+        } else if verdict.is_safe() {
             print(&format!("{reason}\n"))?;
         }
-        verdict.map(drop).map_err(Exit::error)
+        verdict.require_safe().map_err(Exit::error)
     })
 }

@@ -31,7 +31,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let cluster = Cluster::new(ctx)?;
         let rows = cluster.readiness().await?;
         let verdict = autopilot::readiness::can_restart_one_by_one(&rows, unchecked(invocation));
-        let mut failures = Vec::from_iter(verdict.clone().err());
+        let mut failures = Vec::from_iter(verdict.clone().require_safe().err());
         let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
         let size = leader_status(&cluster.timed()).await.size as usize;
         // A voter that is missing altogether is in no row. It matters if the others can't do without one more.
@@ -39,7 +39,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             failures.push(format!("the size is {size}, but the voters are only {voters}"));
         }
         let is_ready = failures.is_empty();
-        let reason = verdict.ok().filter(|_| is_ready).unwrap_or_else(|| failures.join("; "));
+        let reason = if is_ready { verdict.reason().to_owned() } else { failures.join("; ") };
         if is_json {
             print(&format!("{}\n", json!({"ready": is_ready, "reason": reason})))?;
         } else if is_ready {

@@ -369,7 +369,7 @@ fn can_stop(rows: &[MemberReadiness], name: &str) -> Result<(), String> {
     let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
     let next_step = "Upgrade the members first, or run 'systemctl restart etcd' there when \
                      'etcdctl member can-stop --allow-unchecked' agrees";
-    autopilot::readiness::can_stop(rows, id, autopilot::readiness::Unchecked::Refuse(next_step)).map(drop).map_err(
+    autopilot::readiness::can_stop(rows, id, autopilot::readiness::Unchecked::Refuse(next_step)).require_safe().map_err(
         |why| match voters {
             ..3 => format!("{why}. If you accept an outage, run 'systemctl restart etcd' there"),
             _ => why,
