@@ -8,7 +8,7 @@ use cli::{Command, Invocation, TypedFlag, print};
 use ctl_common::archive::wants_json;
 use serde_json::json;
 
-use super::members::{ALLOW_UNCHECKED, Cluster, Halt, find, persist, unchecked};
+use super::members::{ALLOW_UNCHECKED, Cluster, Halt, find, retry, unchecked};
 use crate::context;
 
 const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "0s", "wait up to this long for the answer to be yes");
@@ -35,7 +35,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let deadline = Instant::now() + invocation.flags.get(WAIT);
     context::run(invocation, async |ctx| {
         let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);
-        let verdict = persist(deadline, async || {
+        let verdict = retry(deadline, async || {
             let rows = cluster.readiness().await?;
             let member = find(rows.iter().filter_map(|row| row.member.as_ref()), &invocation.text(0))?;
             match autopilot::readiness::can_stop(&rows, member.id, unchecked(invocation)) {

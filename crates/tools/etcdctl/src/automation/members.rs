@@ -53,7 +53,7 @@ impl From<Error> for Halt {
 }
 
 /// Repeats an attempt until the deadline, and says what it waits for.
-pub async fn persist<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Result<T, Halt>) -> Result<T, Exit> {
+pub async fn retry<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Result<T, Halt>) -> Result<T, Exit> {
     let mut said = String::new();
     loop {
         match attempt().await {

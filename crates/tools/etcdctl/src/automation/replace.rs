@@ -10,7 +10,7 @@ use gotext::{Url, quote};
 use proto::etcdserverpb::{Member, MemberAddRequest, MemberPromoteRequest};
 use proto::quoratepb::MemberReadiness;
 
-use super::members::{Cluster, Halt, WAIT, find, persist};
+use super::members::{Cluster, Halt, WAIT, find, retry};
 use crate::context;
 
 cli::flags! {
@@ -61,15 +61,14 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let started: Vec<u64> = members.filter(|member| !member.name.is_empty()).map(|member| member.id).collect();
         let plan = Plan::new(&rows, &invocation.text(0), invocation.flags.get(NAME), urls)?;
         cluster.widen().await?;
-        let remove = async |old: &Member| {
-            persist(deadline, async || cluster.remove(old, |other| other.id != old.id).await).await
-        };
+        let remove =
+            async |old: &Member| retry(deadline, async || cluster.remove(old, |other| other.id != old.id).await).await;
         if let Some(old) = plan.old.as_ref().filter(|_| plan.old_goes_first) {
             remove(old).await?;
         }
-        print(&persist(deadline, async || plan.add(&cluster).await).await?)?;
+        print(&retry(deadline, async || plan.add(&cluster).await).await?)?;
         let mut listed_at = Instant::now();
-        persist(deadline, async || plan.promote(&cluster, &started, &mut listed_at).await).await?;
+        retry(deadline, async || plan.promote(&cluster, &started, &mut listed_at).await).await?;
         print(&format!("{} is a voter\n", plan.name))?;
         match plan.old.as_ref().filter(|_| !plan.old_goes_first) {
             Some(old) => remove(old).await,

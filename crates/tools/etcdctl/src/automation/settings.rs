@@ -12,7 +12,7 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{Member, RangeRequest};
 use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
 
-use super::members::{Cluster, Halt, WAIT, persist};
+use super::members::{Cluster, Halt, WAIT, retry};
 use crate::context::{self, Context};
 
 const REWRITE_WAIT: Duration = Duration::from_millis(100);
@@ -158,7 +158,7 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
 
 async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline: Instant) -> Result<(), Exit> {
     let (mut cluster, stays) = (Cluster::new(ctx)?, |member: &Member| names.contains(member.name.as_str()));
-    let mut leaving = persist(deadline, async || {
+    let mut leaving = retry(deadline, async || {
         cluster.widen().await?;
         let (staying, leaving): (Vec<Member>, Vec<Member>) = cluster.members().await?.into_iter().partition(stays);
         let voters: Vec<String> = staying.iter().filter(|member| !member.is_learner).map(name_of).collect();
@@ -187,7 +187,7 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
     .await?;
     leaving.sort_by(|one, other| rank(&other.name).cmp(&rank(&one.name)));
     while !leaving.is_empty() {
-        let removed = persist(deadline, async || {
+        let removed = retry(deadline, async || {
             // Remove the members that are down first, or the rest might never have a ready majority.
             let rows = cluster.readiness().await?;
             let is_down =

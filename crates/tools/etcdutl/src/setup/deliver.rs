@@ -14,7 +14,7 @@ use tls::UnixTime;
 
 use super::backup::Backup;
 use super::directory::Directory;
-use super::live::{Live, persist};
+use super::live::{Live, retry};
 use super::machines::{self, Access, Changes, Machine, Obstacle, SSH_USER, Service, Step};
 use super::payload::Payload;
 use super::{advice, archive_move, credentials, preflight, restore};
@@ -160,7 +160,7 @@ pub fn await_archive(live: &Live, wait: Duration) -> Result<(), Exit> {
     /// A member that stands by takes over within this time.
     const TAKEOVER_WAIT: Duration = Duration::from_secs(30);
     let began = std::time::Instant::now();
-    let problem = persist(wait, || match live.archive_problem()? {
+    let problem = retry(wait, || match live.archive_problem()? {
         Some(problem) if problem.is_passing() || began.elapsed() < TAKEOVER_WAIT => {
             Err(format!("the archive: {problem}"))
         }
@@ -260,7 +260,7 @@ impl<'a> Delivery<'a> {
             let can_stop_wait = if is_restart_pending { Duration::ZERO } else { SHORT_WAIT.min(wait) };
             let verdict = match has_failed {
                 true => Err("another member has not become ready".to_owned()),
-                false => persist(can_stop_wait, || can_stop(&live.readiness()?, &machine.name)),
+                false => retry(can_stop_wait, || can_stop(&live.readiness()?, &machine.name)),
             };
             if let Err(why) = verdict.and_then(|()| machine.restart()) {
                 report[index] = Err(format!("has its files, but still needs a restart: {why}"));
@@ -305,7 +305,7 @@ impl<'a> Delivery<'a> {
             return Ok(());
         }
         let mut unready: Vec<(usize, String)> = Vec::new();
-        let waited = persist(wait, || {
+        let waited = retry(wait, || {
             let rows = live.readiness();
             unready = members
                 .iter()

@@ -209,7 +209,7 @@ impl Live {
 }
 
 /// Repeats an attempt until the time is over, and says what it waits for.
-pub fn persist<T>(limit: Duration, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+pub fn retry<T>(limit: Duration, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
     /// Most waits are shorter, and need no explanation.
     const QUIET: Duration = Duration::from_secs(10);
     const PAUSE: Duration = Duration::from_millis(500);
