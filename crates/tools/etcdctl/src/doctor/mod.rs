@@ -2,11 +2,11 @@
 
 mod bundle;
 mod endpoint;
+mod endpoint_checks;
 mod etcd_metrics;
 mod largest_write;
 mod survey;
 mod text;
-mod trials;
 
 use std::time::{Duration, Instant};
 

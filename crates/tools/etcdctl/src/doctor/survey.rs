@@ -45,7 +45,7 @@ impl Survey {
         let own_write =
             survey.facts.facts.iter().find(|facts| facts.id == leader).and_then(|facts| facts.write.as_ref());
         if leader != 0 && 2 * voters_up > voters && own_write.is_none_or(|attempt| !attempt.has_failed()) {
-            super::trials::run(ctx, &mut survey.facts, &survey.answers).await;
+            super::endpoint_checks::run(ctx, &mut survey.facts, &survey.answers).await;
             // Beside a critical fault, this would mostly wait for its timeout.
             if !diagnosis::diagnose(&survey.facts).findings.iter().any(|finding| finding.critical) {
                 super::largest_write::try_links(&mut survey.facts, &survey.answers).await;
