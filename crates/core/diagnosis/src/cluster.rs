@@ -3,11 +3,10 @@
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member};
 use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{
-    Attempt, ClusterFacts, FailedEndpoint, IntegrityFacts, LinkFacts, MemberFacts, SizeFacts, Trial,
-};
+use proto::quoratepb::{Attempt, ClusterFacts, FailedEndpoint, IntegrityFacts, LinkFacts, MemberFacts, SizeFacts};
 use proto::states::Readiness;
 
+use crate::facts::EndpointCheck;
 use crate::finding::shown;
 use crate::readiness;
 
@@ -17,7 +16,7 @@ pub(crate) struct Cluster<'a> {
     facts: Vec<&'a MemberFacts>,
     pub leader: Option<u64>,
     pub failed_endpoints: &'a [FailedEndpoint],
-    pub trials: &'a [Trial],
+    pub endpoint_checks: &'a [EndpointCheck],
     pub split_endpoints: &'a [String],
     pub split_has_other_id: bool,
 }
@@ -36,7 +35,7 @@ impl<'a> Cluster<'a> {
             facts,
             leader: None,
             failed_endpoints: &all.failed_endpoints,
-            trials: &all.trials,
+            endpoint_checks: &all.trials,
             split_endpoints: &all.split_endpoints,
             split_has_other_id: all.split_has_other_id,
         };
@@ -126,7 +125,7 @@ impl<'a> Cluster<'a> {
     /// The attempts that members have made themselves and those that a client has made, each with the member's ID.
     pub fn attempts(&self, request: Request) -> impl Iterator<Item = (u64, &'a Attempt)> {
         let own = self.reporting().map(|facts| (facts.id, &facts.write, &facts.read));
-        let of_client = self.trials.iter().map(|trial| (trial.member_id, &trial.write, &trial.read));
+        let of_client = self.endpoint_checks.iter().map(|check| (check.member_id, &check.write, &check.read));
         // That alarm refuses reads on purpose.
         let is_failure_expected = request == Request::Read && self.alarms(AlarmType::Corrupt).next().is_some();
         let pick = move |(id, write, read): (u64, &'a Option<Attempt>, &'a Option<Attempt>)| {

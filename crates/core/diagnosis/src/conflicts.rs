@@ -2,9 +2,10 @@
 //! authentication that is wanted but off.
 
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ConflictFacts, Finding, Trial};
+use proto::quoratepb::{ConflictFacts, Finding};
 
 use crate::cluster::Cluster;
+use crate::facts::EndpointCheck;
 use crate::finding::{Parts, critical, shown, warning};
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
@@ -17,7 +18,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         findings.push(different_lists(evidence(cluster, id, &conflicts.membership)));
     }
     if findings.iter().all(|finding| finding.kind != "members-differ") {
-        findings.extend(lists_of_trials(cluster));
+        findings.extend(lists_at_endpoints(cluster));
     }
     findings.extend(split(cluster));
     findings.extend(authentication_off(cluster));
@@ -77,13 +78,13 @@ fn wrong_list(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Find
 }
 
 /// Members of etcd don't compare their lists, so a client must.
-fn lists_of_trials(cluster: &Cluster<'_>) -> Option<Finding> {
+fn lists_at_endpoints(cluster: &Cluster<'_>) -> Option<Finding> {
     // A proxy lists itself.
-    let mut listing = cluster.trials.iter().filter(|trial| trial.member_ids.contains(&trial.member_id));
+    let mut listing = cluster.endpoint_checks.iter().filter(|check| check.member_ids.contains(&check.member_id));
     let first = listing.next()?;
-    let other = listing.find(|trial| trial.member_ids != first.member_ids)?;
-    let list = |trial: &Trial| {
-        format!("{} lists {}", cluster.name(trial.member_id), cluster.names(trial.member_ids.iter().copied()))
+    let other = listing.find(|check| check.member_ids != first.member_ids)?;
+    let list = |check: &EndpointCheck| {
+        format!("{} lists {}", cluster.name(check.member_id), cluster.names(check.member_ids.iter().copied()))
     };
     Some(different_lists(format!("{}, but {}.", list(first), list(other))))
 }

@@ -42,7 +42,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 fn lower_revision(cluster: &Cluster<'_>) -> Option<Finding> {
     let told = cluster.reporting().filter_map(|facts| Some((facts.store.as_ref()?.revision, facts.id)));
     let (highest, witness) = told.max()?;
-    let lowest = cluster.trials.iter().filter(|trial| trial.revision > 0).min_by_key(|trial| trial.revision)?;
+    let lowest =
+        cluster.endpoint_checks.iter().filter(|check| check.revision > 0).min_by_key(|check| check.revision)?;
     (lowest.revision < highest).then(|| {
         let name = cluster.name(lowest.member_id);
         critical("data-differs", "Members have different revisions")
@@ -58,7 +59,7 @@ fn lower_revision(cluster: &Cluster<'_>) -> Option<Finding> {
 
 /// A hash covers the history since the last compaction, so only those with the same history can be compared.
 fn different_hashes(cluster: &Cluster<'_>) -> Option<Finding> {
-    let hashes = || cluster.trials.iter().filter_map(|trial| Some((trial.member_id, trial.hash.as_ref()?)));
+    let hashes = || cluster.endpoint_checks.iter().filter_map(|check| Some((check.member_id, check.hash.as_ref()?)));
     let mut pairs = hashes().flat_map(|one| hashes().map(move |other| (one, other)));
     let ((one, _), (other, _)) = pairs
         .find(|((_, one), (_, other))| one.compact_revision == other.compact_revision && one.hash != other.hash)?;
@@ -74,7 +75,7 @@ fn different_hashes(cluster: &Cluster<'_>) -> Option<Finding> {
 
 /// A sentence about hashes that could not be compared.
 pub(crate) fn unchecked(cluster: &Cluster<'_>) -> Option<String> {
-    let hashes = || cluster.trials.iter().filter_map(|trial| trial.hash);
+    let hashes = || cluster.endpoint_checks.iter().filter_map(|check| check.hash);
     let compactions: BTreeSet<i64> = hashes().map(|hash| hash.compact_revision).collect();
     // At the revision of a compaction, a member that has not restarted since then returns the hash from before the
     // compaction.

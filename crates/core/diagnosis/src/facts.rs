@@ -5,6 +5,10 @@ use proto::etcdserverpb::StatusResponse;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
 
+/// The use of one endpoint, as by any client. The released API calls it a trial, as in `ClusterFacts::trials`. Everywhere
+/// else, that word means a learner of Quorate in a cluster of etcd.
+pub use proto::quoratepb::Trial as EndpointCheck;
+
 /// A status does not say how long entries have waited, so count them instead. A member that is this many entries behind
 /// refuses requests.
 const OVERDUE_ENTRIES: u64 = 5000;

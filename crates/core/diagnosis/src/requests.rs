@@ -2,11 +2,11 @@
 //! known cause, so a cluster with an unknown fault does not look healthy.
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding, Trial};
+use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding};
 
 use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};
-use crate::facts::LOGIN_TIMEOUT;
+use crate::facts::{EndpointCheck, LOGIN_TIMEOUT};
 use crate::finding::{Parts, critical, shown, span, warning};
 
 const FIND_THE_CAUSE: &str = "Fix the causes that other findings name. If there are none, check the disks, the CPU load and \
@@ -18,8 +18,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     }
     findings.extend([Request::Write, Request::Read].into_iter().filter_map(|request| failing(cluster, request)));
     findings.extend(slow(cluster));
-    findings.extend(cluster.trials.iter().filter_map(|trial| unusable_url(cluster, trial)));
-    findings.extend(cluster.trials.iter().filter_map(|trial| former_member(cluster, trial)));
+    findings.extend(cluster.endpoint_checks.iter().filter_map(|check| unusable_url(cluster, check)));
+    findings.extend(cluster.endpoint_checks.iter().filter_map(|check| former_member(cluster, check)));
     findings.extend(refused_tokens(cluster));
 }
 
@@ -79,32 +79,32 @@ pub(crate) fn late_login(FailedEndpoint { endpoint, error }: &FailedEndpoint) ->
     })
 }
 
-fn unusable_url(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {
-    let name = cluster.name(trial.member_id);
-    (!trial.error.is_empty() && cluster.is_up(trial.member_id)).then(|| {
-        warning("client-url-unusable", format!("{name} cannot be used at {}", shown(trial.endpoint.as_bytes())))
-            .because(format!("It runs, and advertises this URL. From here: {}", shown(trial.error.as_bytes())))
+fn unusable_url(cluster: &Cluster<'_>, check: &EndpointCheck) -> Option<Finding> {
+    let name = cluster.name(check.member_id);
+    (!check.error.is_empty() && cluster.is_up(check.member_id)).then(|| {
+        warning("client-url-unusable", format!("{name} cannot be used at {}", shown(check.endpoint.as_bytes())))
+            .because(format!("It runs, and advertises this URL. From here: {}", shown(check.error.as_bytes())))
             .so("Commands with --cluster, and clients that ask for the members, can't use it.")
             .remedy(
                 "Check its --advertise-client-urls and --listen-client-urls, its certificate, the name and the firewall. If \
                  only this machine is outside the clients' network, run the check from there.",
             )
-            .of(trial.member_id)
+            .of(check.member_id)
     })
 }
 
 /// A member that is cut off does not learn of its removal. No rule about members sees it, but its clients still fail.
-fn former_member(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {
-    let is_listed = cluster.members.iter().any(|member| member.id == trial.member_id);
-    let failed = [&trial.write, &trial.read].into_iter().flatten().find(|attempt| attempt.has_failed())?;
+fn former_member(cluster: &Cluster<'_>, check: &EndpointCheck) -> Option<Finding> {
+    let is_listed = cluster.members.iter().any(|member| member.id == check.member_id);
+    let failed = [&check.write, &check.read].into_iter().flatten().find(|attempt| attempt.has_failed())?;
     (!is_listed && !cluster.members.is_empty() && cluster.split_endpoints.is_empty()).then(|| {
         warning(
             "endpoint-unreachable",
-            format!("The endpoint {} is no longer a member", shown(trial.endpoint.as_bytes())),
+            format!("The endpoint {} is no longer a member", shown(check.endpoint.as_bytes())),
         )
         .because(format!(
             "The others don't list {:x}. A request there: {}.",
-            trial.member_id,
+            check.member_id,
             shown(failed.error.as_bytes())
         ))
         .so("Clients that have only this endpoint fail.")
@@ -113,8 +113,8 @@ fn former_member(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {
 }
 
 fn refused_tokens(cluster: &Cluster<'_>) -> Option<Finding> {
-    let refusing = cluster.trials.iter().filter(|trial| !trial.refused_issuer_ids.is_empty());
-    let worst = refusing.max_by_key(|trial| trial.refused_issuer_ids.len())?;
+    let refusing = cluster.endpoint_checks.iter().filter(|check| !check.refused_issuer_ids.is_empty());
+    let worst = refusing.max_by_key(|check| check.refused_issuer_ids.len())?;
     let name = cluster.name(worst.member_id);
     let issuers = cluster.names(worst.refused_issuer_ids.iter().copied());
     let finding = critical("token-refused", format!("{name} refuses the tokens of {issuers}"))

@@ -4,6 +4,7 @@ use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
 use proto::quoratepb::{ClusterFacts, Episode, IntegrityFacts, LinkFacts, MemberFacts, episode, link_facts};
 
+use super::facts::EndpointCheck;
 use super::{diagnose, facts, shell_word};
 
 mod causes;
@@ -343,15 +344,15 @@ fn failed() -> Option<Attempt> {
     Some(Attempt { error: "late".into(), took_ms: 0 })
 }
 
-fn trial(member_id: u64) -> Trial {
-    Trial { member_id, endpoint: format!("e{member_id}"), revision: 77, ..Trial::default() }
+fn check(member_id: u64) -> EndpointCheck {
+    EndpointCheck { member_id, endpoint: format!("e{member_id}"), revision: 77, ..EndpointCheck::default() }
 }
 
 #[test]
 fn a_request_that_fails_or_is_slow_is_a_finding_without_any_cause() {
     assert_eq!(after(|cluster| cluster.facts[1].write = failed()), ["Writes fail at m1"]);
     assert_eq!(
-        after(|cluster| cluster.trials.push(Trial { read: failed(), ..trial(12) })),
+        after(|cluster| cluster.trials.push(EndpointCheck { read: failed(), ..check(12) })),
         ["Linearizable reads fail at m2"]
     );
     let taking = |took_ms| after(|cluster| cluster.facts[0].read = Some(Attempt { took_ms, ..Attempt::default() }));
@@ -362,17 +363,23 @@ fn a_request_that_fails_or_is_slow_is_a_finding_without_any_cause() {
 }
 
 #[test]
-fn trials_show_urls_tokens_revisions_and_lists_that_are_wrong() {
-    let with = |trial: Trial| {
-        after(|cluster| cluster.trials = vec![Trial { member_ids: vec![10, 11, 12], ..self::trial(10) }, trial])
+fn checks_of_endpoints_show_urls_tokens_revisions_and_lists_that_are_wrong() {
+    let with = |check: EndpointCheck| {
+        after(|cluster| cluster.trials = vec![EndpointCheck { member_ids: vec![10, 11, 12], ..self::check(10) }, check])
     };
-    assert_eq!(with(Trial { member_ids: vec![10, 11, 12], ..trial(11) }), [""; 0]);
-    assert_eq!(with(Trial { error: "refused".into(), ..trial(11) }), ["m1 cannot be used at e11"]);
-    assert_eq!(with(Trial { refused_issuer_ids: vec![10, 12], ..trial(11) }), ["m1 refuses the tokens of m0, m2"]);
-    let removed = Trial { write: failed(), member_ids: Vec::new(), ..trial(13) };
+    assert_eq!(with(EndpointCheck { member_ids: vec![10, 11, 12], ..check(11) }), [""; 0]);
+    assert_eq!(with(EndpointCheck { error: "refused".into(), ..check(11) }), ["m1 cannot be used at e11"]);
+    assert_eq!(
+        with(EndpointCheck { refused_issuer_ids: vec![10, 12], ..check(11) }),
+        ["m1 refuses the tokens of m0, m2"]
+    );
+    let removed = EndpointCheck { write: failed(), member_ids: Vec::new(), ..check(13) };
     assert_eq!(with(removed), ["The endpoint e13 is no longer a member"]);
-    assert_eq!(with(Trial { revision: 76, ..trial(11) }), ["Members have different revisions"]);
-    assert_eq!(with(Trial { member_ids: vec![10, 11], ..trial(11) }), ["Members have different lists of members"]);
+    assert_eq!(with(EndpointCheck { revision: 76, ..check(11) }), ["Members have different revisions"]);
+    assert_eq!(
+        with(EndpointCheck { member_ids: vec![10, 11], ..check(11) }),
+        ["Members have different lists of members"]
+    );
 }
 
 #[test]
@@ -600,8 +607,9 @@ fn a_commit_that_hangs_is_a_slow_disk() {
 
 #[test]
 fn the_list_of_a_proxy_is_no_list_of_members() {
-    let trial = |member_id, ids: &[u64]| Trial { member_id, member_ids: ids.into(), ..Trial::default() };
-    let titles = |ids: &[u64]| after(|cluster| cluster.trials = vec![trial(10, &[10, 11, 12]), trial(11, ids)]);
+    let check =
+        |member_id, ids: &[u64]| EndpointCheck { member_id, member_ids: ids.into(), ..EndpointCheck::default() };
+    let titles = |ids: &[u64]| after(|cluster| cluster.trials = vec![check(10, &[10, 11, 12]), check(11, ids)]);
     assert_eq!([titles(&[0]), titles(&[10, 11])], [&[][..], &["Members have different lists of members"]]);
 }
 

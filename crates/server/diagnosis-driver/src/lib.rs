@@ -23,6 +23,7 @@ use activity::Activity;
 use archive_driver::SharedArchiveState;
 use bytes::Bytes;
 use config::Config;
+use diagnosis::facts::EndpointCheck;
 use diagnosis::timeline::{COMMIT_HANG_MIN, Moment, STALL_MIN, Timeline};
 pub use files::Certificates;
 use futures_util::future::{BoxFuture, join_all};
@@ -35,7 +36,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{
     Attempt, CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, MemberReadiness, ServiceFacts,
-    Setting, SizeFacts, Trial,
+    Setting, SizeFacts,
 };
 use runtime::latest::Latest;
 use starts::StartRecord;
@@ -291,10 +292,10 @@ impl Doctor {
             replies.any(|reply| reply.facts.id == member.id && reply.facts.detail() == Detail::Version)
         };
         let untested = members.iter().filter(is_untested).filter(|_| self.member.status().has_leader());
-        let try_read = async |member: &Member| Trial {
+        let try_read = async |member: &Member| EndpointCheck {
             member_id: member.id,
             read: Some(self.read_at(member).await),
-            ..Trial::default()
+            ..EndpointCheck::default()
         };
         ClusterFacts {
             trials: join_all(Vec::from_iter(untested.map(try_read))).await,

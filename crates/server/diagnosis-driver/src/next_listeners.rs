@@ -28,7 +28,7 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
         // `http` and `https` of one flag share a listener.
         let is_rival = |(of, other): &(&str, &Url)| overlaps(other) && (of != flag || other.authority != url.authority);
         let own = BTreeSet::from_iter(held.iter().filter(|(_, it)| overlaps(it)).map(|(_, it)| &it.authority));
-        // While this process has the port on one address, a trial can't tell whether it is free on all others.
+        // While this process has the port on one address, binding it can't tell whether it is free on all others.
         let is_widened = address.ip().is_unspecified() && !own.is_empty() && !own.contains(&url.authority);
         let is_taken = (wanted != held && wanted[..position].iter().any(is_rival))
             || (is_widened && count_listeners(address.port()) > own.len());

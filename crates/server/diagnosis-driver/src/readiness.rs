@@ -1,10 +1,11 @@
 //! Determines which members the cluster can count on now. All evidence is gathered after the request arrives.
 
 use crate::Doctor;
+use diagnosis::facts::EndpointCheck;
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use peer::WriteProof;
+use proto::quoratepb::MemberReadiness;
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{MemberReadiness, Trial};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -33,15 +34,15 @@ impl Doctor {
         let told = others.filter_map(|member| Some((member, facts.facts.iter().find(|told| told.id == member.id)?)));
         let last_looks = told.filter(|(_, told)| told.detail() > Detail::Nothing).map(async |(member, told)| {
             // No test read was made where there was no leader a moment ago.
-            let is_untested = told.read.is_none() && facts.trials.iter().all(|trial| trial.member_id != member.id);
+            let is_untested = told.read.is_none() && facts.trials.iter().all(|check| check.member_id != member.id);
             let read = OptionFuture::from(is_untested.then(|| self.read_at(member)));
             let (read, is_stopping) = tokio::join!(read, self.is_stopping(member));
-            (Trial { member_id: member.id, read, ..Trial::default() }, is_stopping)
+            (EndpointCheck { member_id: member.id, read, ..EndpointCheck::default() }, is_stopping)
         });
-        for (trial, is_stopping) in join_all(Vec::from_iter(last_looks)).await {
-            let told = facts.facts.iter_mut().filter(|told| told.id == trial.member_id);
+        for (check, is_stopping) in join_all(Vec::from_iter(last_looks)).await {
+            let told = facts.facts.iter_mut().filter(|told| told.id == check.member_id);
             told.for_each(|told| told.stopping |= is_stopping);
-            facts.trials.push(trial);
+            facts.trials.push(check);
         }
         (diagnosis::readiness(&facts), Some(next))
     }

@@ -107,9 +107,9 @@ fn walk(keys: &[(String, Tree)], path: &mut Vec<String>, decoder: &mut Decoder<'
 /// Whether a flag accepts this value.
 fn is_valid(index: usize, tree: &Tree) -> bool {
     let mut settings = Settings::defaults();
-    let mut trial = Decoder { settings: &mut settings, compat: "", texts: Vec::new(), unknown: Vec::new() };
-    let is_decoded = decode(index, tree, &[], &mut trial).is_ok();
-    is_decoded && trial.texts.iter().all(|(index, text)| parse_text(*index, text, trial.settings).is_ok())
+    let mut decoder = Decoder { settings: &mut settings, compat: "", texts: Vec::new(), unknown: Vec::new() };
+    let is_decoded = decode(index, tree, &[], &mut decoder).is_ok();
+    is_decoded && decoder.texts.iter().all(|(index, text)| parse_text(*index, text, decoder.settings).is_ok())
 }
 
 enum Found {

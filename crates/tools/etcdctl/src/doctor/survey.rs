@@ -1,11 +1,10 @@
-//! Asks the given endpoints, then the members about which those know too little, and finally runs the trials on all of
-//! them.
+//! Asks the given endpoints, then the members about which those know too little, and finally checks all of them.
 
 use cli::exit::Exit;
-use diagnosis::facts::is_same;
+use diagnosis::facts::{EndpointCheck, is_same};
 use futures_util::future::join_all;
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts, Trial};
+use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts};
 
 use super::endpoint::{self, Answer, NoAnswer};
 use crate::context::Context;
@@ -107,7 +106,12 @@ impl Survey {
                 // A second attempt would only take more time.
                 if is_silent {
                     let error = reason.clone();
-                    self.facts.trials.push(Trial { member_id: id, endpoint: url.clone(), error, ..Trial::default() });
+                    self.facts.trials.push(EndpointCheck {
+                        member_id: id,
+                        endpoint: url.clone(),
+                        error,
+                        ..EndpointCheck::default()
+                    });
                 }
                 diagnosis::facts::add(
                     &mut self.facts,
