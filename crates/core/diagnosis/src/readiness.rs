@@ -110,7 +110,7 @@ fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<St
     let fails = from_it().any(|link| link.to == leader && link.has_failed());
     let works_back = cluster.links_to(id).any(|(from, link)| from == leader && !link.has_failed());
     let why = format!("it could not connect with the leader {} again", cluster.name(leader));
-    (fails && !works_back).then(|| format!("{why}; mend that link, or move the leader"))
+    (fails && !works_back).then(|| format!("{why}; fix that link, or move the leader"))
 }
 
 /// Why the member might not start again. A damaged database is no obstacle, because a start repairs it. A lost

@@ -47,7 +47,7 @@ async fn keep_confirming(archive: &SharedArchiveState, handle: &MemberHandle) {
 
 async fn look_for_second_archives(archive: &SharedArchiveState, handle: &MemberHandle) {
     let peers = PeerClient::new(handle.dialing().clone());
-    // The members with another store. One that doesn't answer stays here, because its silence has mended nothing.
+    // The members with another store. One that doesn't answer stays here, because its silence has fixed nothing.
     let mut separate = BTreeSet::new();
     loop {
         tokio::time::sleep(INTERVAL).await;

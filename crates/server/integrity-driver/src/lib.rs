@@ -53,7 +53,7 @@ pub struct IntegrityDriver {
     /// `scrubbed_ms_ago` and `paused` are computed on demand.
     facts: Mutex<IntegrityFacts>,
     scrubbed_at: Mutex<Option<Instant>>,
-    /// Set by whoever has found damage that only a scrub mends.
+    /// Set by whoever has found damage that only a scrub fixes.
     is_scrub_wanted: AtomicBool,
     /// When each member has last said that it can't open its database.
     unopened: Mutex<BTreeMap<u64, Instant>>,

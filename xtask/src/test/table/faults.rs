@@ -92,7 +92,7 @@ pub fn faults() -> Vec<Suite> {
             ),
         suite(
             "doctor",
-            "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it",
+            "`etcdctl doctor` and the console name each fault of a real cluster, and their advice fixes it",
         )
         .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
         .short(Shared, "tests/faults/doctor/run --ours {checked} {3.6}")

@@ -90,7 +90,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if failed > 0 {
         warn_of_password(&directory, &live);
         return Err(Exit::error(format!(
-            "{failed} of {} members are not done; mend that, and deliver again",
+            "{failed} of {} members are not done; fix that, and deliver again",
             report.len()
         )));
     }

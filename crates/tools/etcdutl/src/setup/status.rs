@@ -48,9 +48,9 @@ enum Task {
     RenewElsewhere,
     AddMember,
     Deliver,
-    MendMachine,
+    FixMachine,
     AskDoctor,
-    MendBackup,
+    FixBackup,
     ReplaceCas,
 }
 
@@ -100,7 +100,7 @@ impl Status<'_> {
         let facts = match machine.facts() {
             Ok(facts) => facts,
             Err(why) => {
-                self.tasks.push(Task::MendMachine);
+                self.tasks.push(Task::FixMachine);
                 let seen = if unready.is_none() { "ready, but its machine " } else { "" };
                 return row("unknown".to_owned(), "unknown", format!("{seen}{why}"));
             }
@@ -134,7 +134,7 @@ impl Status<'_> {
             Err(Obstacle::Refusal(_)) => ("from another copy", Some(Task::FindNewerCopy)),
             Err(Obstacle::Other(why)) => {
                 state += &format!("; {why}");
-                ("can't be installed", Some(Task::MendMachine))
+                ("can't be installed", Some(Task::FixMachine))
             }
         };
         // A delivery also completes a restore for a machine that has missed its end.
@@ -214,7 +214,7 @@ impl Status<'_> {
         }
         let problem = live.archive_problem();
         if newest.is_err() || !matches!(problem, Ok(None)) {
-            self.tasks.push(Task::MendBackup);
+            self.tasks.push(Task::FixBackup);
         }
         Ok(match problem {
             _ if newest.is_err() => seen,
@@ -250,9 +250,9 @@ impl Status<'_> {
                     .to_owned()
             }
             Task::Deliver => run("bring the machines up to date.", "deliver"),
-            Task::MendMachine => "Next step: mend what the column STATE says of a machine.".to_owned(),
+            Task::FixMachine => "Next step: fix what the column STATE says of a machine.".to_owned(),
             Task::AskDoctor => etcdctl("find out why a member is not ready.", "doctor"),
-            Task::MendBackup => etcdctl("find out why the backup fails.", "archive status"),
+            Task::FixBackup => etcdctl("find out why the backup fails.", "archive status"),
             Task::ReplaceCas => format!(
                 "Next step: give the applications their files of this round, and go on.\n  {}",
                 advice::next_round(self.directory)

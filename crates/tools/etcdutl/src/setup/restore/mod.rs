@@ -268,7 +268,7 @@ fn finish(
         || live.members().is_err()
     {
         return Err(Exit::error(format!(
-            "not all restored members run yet. Mend the cause, and go on with:\n  {deliver_again}"
+            "not all restored members run yet. Fix the cause, and go on with:\n  {deliver_again}"
         )));
     }
     if live.newest().is_none_or(|header| header.revision < restore.raised_revision) {
