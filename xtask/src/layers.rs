@@ -4,7 +4,7 @@
 use crate::{BoxError, cargo, root};
 use std::collections::BTreeSet;
 
-/// The folders whose crates do no I/O by themselves. The simulation runs the same code.
+/// The folders whose crates need no async runtime and no transport, so that the simulation can run the same code.
 const PURE: [&str; 3] = ["crates/base/", "crates/core/", "tests/faults/sim"];
 
 /// Packages that no pure crate may need, directly or indirectly, except in its tests.
