@@ -7,7 +7,7 @@ mod link_static;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    cli::signals::terminate_as_pid_1();
+    os::signal::terminate_as_pid_1();
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     link_static::begin();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));

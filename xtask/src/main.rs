@@ -5,7 +5,7 @@
 //!   fresh. No system protoc is used.
 //! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.
 //! - `notices`: prints the licence texts of the packages that are linked into the programs.
-//! - `layers`: checks the direction of dependencies between the crates.
+//! - `layers`: checks what the crates may use, and their table in ARCHITECTURE.md.
 //! - `links`: checks the relative links of the documentation.
 //! - `fit-links DIR`: in the documents of a package, turns links to files that it lacks into text.
 

@@ -14,7 +14,6 @@ pub mod manual;
 mod number;
 mod parse;
 pub mod secrets;
-pub mod signals;
 mod suggest;
 mod typed;
 

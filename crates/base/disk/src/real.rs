@@ -1,17 +1,11 @@
 //! The file system of the machine.
-//!
-//! `unsafe` code is limited to [`ofd`], around the one system call without a safe wrapper.
 
 use std::fs;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
-
-use rustix::fs::{Advice, FallocateFlags, FlockOperation};
-use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::{Disk, File, FileId, Lock, Metadata, Open};
 
@@ -94,9 +88,7 @@ impl Disk for RealDisk {
     }
 
     fn free_bytes(&self, path: &Path) -> Option<u64> {
-        // Some network and FUSE file systems report no size at all.
-        let space = rustix::fs::statvfs(path).ok().filter(|space| space.f_blocks > 0)?;
-        Some(space.f_bavail.saturating_mul(space.f_frsize))
+        os::file_system::free_bytes(path)
     }
 }
 
@@ -106,45 +98,18 @@ struct RealFile {
     scattered: OnceLock<Option<fs::File>>,
 }
 
-/// `O_DIRECT` needs memory, offsets and lengths that are multiples of the device's block size.
-const DIRECT_ALIGNMENT: usize = 4096;
-/// For one call, Linux fetches no more than the device's readahead, which is at least this by default.
-const PREFETCH_BYTES_MAX: u64 = 128 << 10;
-
 impl RealFile {
-    /// Opens the same file once more, even if it has no name now. Flags and advice would otherwise apply to all its readers.
-    fn reopen(&self, flags: i32) -> io::Result<fs::File> {
-        fs::OpenOptions::new().read(true).custom_flags(flags).open(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
-    }
-
-    fn without_readahead(&self) -> io::Result<fs::File> {
-        let file = self.reopen(0)?;
-        rustix::fs::fadvise(&file, 0, None, Advice::Random)?;
-        Ok(file)
-    }
-
     fn for_scattered_reads(&self) -> &fs::File {
-        self.scattered.get_or_init(|| self.without_readahead().ok()).as_ref().unwrap_or(&self.file)
-    }
-
-    fn read_direct(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let file = self.reopen(libc::O_DIRECT)?;
-        let lead = (offset % DIRECT_ALIGNMENT as u64) as usize;
-        let len = (lead + buf.len()).next_multiple_of(DIRECT_ALIGNMENT);
-        let mut memory = vec![0; len + DIRECT_ALIGNMENT];
-        let start = memory.as_ptr().align_offset(DIRECT_ALIGNMENT);
-        let blocks = &mut memory[start..start + len];
-        let got = file.read_at(blocks, offset - lead as u64)?.saturating_sub(lead).min(buf.len());
-        buf[..got].copy_from_slice(&blocks[lead..lead + got]);
-        Ok(got)
+        let scattered = self.scattered.get_or_init(|| os::file::reopen_without_readahead(&self.file).ok());
+        scattered.as_ref().unwrap_or(&self.file)
     }
 }
 
 impl File for RealFile {
     fn read_uncached_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        match self.read_direct(offset, buf) {
+        match os::file::read_direct(&self.file, offset, buf) {
             Ok(got) if got == buf.len() => Ok(got),
-            Err(error) if error.raw_os_error() == Some(libc::EIO) => Err(error),
+            Err(error) if error.raw_os_error() == Some(os::errno::EIO) => Err(error),
             // The file ends here, or its file system has no direct reads.
             Ok(_) | Err(_) => self.read_at(offset, buf),
         }
@@ -159,30 +124,19 @@ impl File for RealFile {
     }
 
     fn prefetch(&self, offset: u64, len: u64) {
-        let end = offset.saturating_add(len);
-        for start in (offset..end).step_by(PREFETCH_BYTES_MAX as usize) {
-            let len = std::num::NonZeroU64::new(PREFETCH_BYTES_MAX.min(end - start));
-            // If it fails, the bytes are only fetched when they are read.
-            let _advice = rustix::fs::fadvise(&self.file, start, len, Advice::WillNeed);
-        }
+        os::file::prefetch(&self.file, offset, len);
     }
 
     fn would_wait_at(&self, offset: u64) -> bool {
-        let mut byte = [0];
-        let buffers = &mut [io::IoSliceMut::new(&mut byte)];
-        rustix::io::preadv2(self.for_scattered_reads(), buffers, offset, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
+        os::file::would_wait_at(self.for_scattered_reads(), offset)
     }
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         self.file.write_all_at(buf, offset)
     }
 
-    #[expect(unsafe_code, reason = "no safe wrapper offers sync_file_range")]
     fn start_write_back(&self) {
-        // SAFETY: the descriptor is open, and the call takes no pointer. If it fails, the bytes are only written later.
-        unsafe {
-            libc::sync_file_range(std::os::fd::AsRawFd::as_raw_fd(&self.file), 0, 0, libc::SYNC_FILE_RANGE_WRITE)
-        };
+        os::file::start_write_back(&self.file);
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -202,31 +156,17 @@ impl File for RealFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        if len == 0 {
+        if len == 0 || os::file::allocate(&self.file, len)? {
             return Ok(());
-        }
-        loop {
-            match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
-                Ok(()) => return Ok(()),
-                Err(Errno::INTR) => {}
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => break,
-                Err(e) => return Err(e.into()),
-            }
         }
         if self.len()? < len { self.set_len(len) } else { Ok(()) }
     }
 
     fn try_lock(&self, lock: Lock) -> io::Result<bool> {
         match lock {
-            Lock::OpenFileDescription => match ofd::try_write_lock(self.file.as_fd()) {
-                // Kernels before 3.15 do not support it. Like etcd, use the other kind of lock.
-                Err(e) if e.raw_os_error() == Some(libc::EINVAL) => {
-                    flock(&self.file, FlockOperation::NonBlockingLockExclusive)
-                }
-                outcome => outcome,
-            },
-            Lock::FlockExclusive => flock(&self.file, FlockOperation::NonBlockingLockExclusive),
-            Lock::FlockShared => flock(&self.file, FlockOperation::NonBlockingLockShared),
+            Lock::OpenFileDescription => os::file::try_lock_description(&self.file),
+            Lock::FlockExclusive => os::file::try_flock_exclusive(&self.file),
+            Lock::FlockShared => os::file::try_flock_shared(&self.file),
         }
     }
 }
@@ -243,44 +183,6 @@ fn read_fully(file: &fs::File, offset: u64, buf: &mut [u8]) -> io::Result<usize>
         }
     }
     Ok(done)
-}
-
-fn flock(file: &fs::File, operation: FlockOperation) -> io::Result<bool> {
-    loop {
-        match rustix::fs::flock(file, operation) {
-            Ok(()) => return Ok(true),
-            Err(Errno::WOULDBLOCK) => return Ok(false),
-            Err(Errno::INTR) => {}
-            Err(e) => return Err(e.into()),
-        }
-    }
-}
-
-/// Open-file-description locks.
-mod ofd {
-    #![expect(unsafe_code, reason = "fcntl is variadic; no safe wrapper offers F_OFD_SETLK")]
-
-    use std::io;
-    use std::os::fd::{AsRawFd, BorrowedFd};
-
-    /// Tries to take the write lock on the whole file. Returns false if another open file holds it.
-    pub(super) fn try_write_lock(fd: BorrowedFd<'_>) -> io::Result<bool> {
-        // SAFETY: `flock` consists of plain integers, for which all-zero bytes are valid.
-        let mut whole_file: libc::flock = unsafe { std::mem::zeroed() };
-        whole_file.l_type = libc::F_WRLCK as libc::c_short;
-        whole_file.l_whence = libc::SEEK_SET as libc::c_short;
-        // SAFETY: the descriptor stays open during the borrow, and F_OFD_SETLK reads exactly one `flock` from a
-        // pointer that is valid during the call.
-        let result = unsafe { libc::fcntl(fd.as_raw_fd(), libc::F_OFD_SETLK, &raw const whole_file) };
-        if result == 0 {
-            return Ok(true);
-        }
-        let error = io::Error::last_os_error();
-        match error.raw_os_error() {
-            Some(libc::EAGAIN | libc::EACCES) => Ok(false),
-            _ => Err(error),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -308,12 +210,6 @@ mod tests {
         assert_eq!(RealDisk.metadata(&dir.path().join("x/y")).unwrap().mode, 0o700);
         assert_eq!(RealDisk.list(dir.path()).unwrap(), ["a", "x"]);
         RealDisk.sync_dir(dir.path()).unwrap();
-    }
-
-    #[test]
-    fn a_file_system_without_a_size_is_not_full() {
-        assert_eq!(RealDisk.free_bytes(Path::new("/proc")), None);
-        assert!(RealDisk.free_bytes(tempfile::tempdir().unwrap().path()).is_some());
     }
 
     #[test]

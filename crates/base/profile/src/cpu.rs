@@ -1,11 +1,10 @@
 //! The CPU profiler. A timer that advances with the CPU time of the process interrupts a running thread.
 
-#![expect(unsafe_code, reason = "the process's timers have no safe interface")]
-
 use std::collections::HashMap;
 use std::io;
-use std::ptr;
 use std::time::{Duration, Instant};
+
+use os::sampling::set_timer;
 
 use crate::ProfileError;
 use crate::profile::{Profile, Stack};
@@ -96,12 +95,4 @@ impl Drop for Timer {
         // Stopping the timer needs no resources, so it cannot fail.
         set_timer(Duration::ZERO).unwrap_or_default();
     }
-}
-
-fn set_timer(period: Duration) -> io::Result<()> {
-    let time = libc::timeval { tv_sec: 0, tv_usec: period.as_micros() as libc::suseconds_t };
-    let timer = libc::itimerval { it_interval: time, it_value: time };
-    // SAFETY: the kernel only reads the value.
-    let result = unsafe { libc::setitimer(libc::ITIMER_PROF, &raw const timer, ptr::null_mut()) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }

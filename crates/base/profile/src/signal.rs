@@ -7,13 +7,10 @@
 
 #![expect(unsafe_code, reason = "handlers of signals have no safe interface")]
 
-use std::ffi::{c_int, c_void};
 use std::io;
-use std::mem::MaybeUninit;
-use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
-use crate::{DEPTH_MAX, ProfileError, heap, symbols};
+use crate::{DEPTH_MAX, ProfileError, heap};
 
 /// The capacity of the buffer.
 const SLOTS: usize = 1024;
@@ -89,8 +86,7 @@ impl SignalSampler {
 
     /// Makes a thread of this process write its stack to the buffer. Returns false if the thread does not exist.
     pub fn interrupt(&self, thread: i32) -> bool {
-        // SAFETY: the system call takes three integers, and the handler remains installed after `start`.
-        unsafe { libc::syscall(libc::SYS_tgkill, std::process::id(), thread, libc::SIGPROF) == 0 }
+        os::sampling::interrupt(thread)
     }
 }
 
@@ -100,56 +96,22 @@ impl Drop for SignalSampler {
     }
 }
 
-/// Installs the signal handler. It is never removed, because a late signal would end the process.
 fn handle_signal() -> io::Result<()> {
-    if let Some(vdso) = symbols::executable_mappings().iter().find(|mapping| mapping.path == "[vdso]") {
-        BUFFER.vdso[0].store(vdso.range.start, Ordering::Relaxed);
-        BUFFER.vdso[1].store(vdso.range.end, Ordering::Relaxed);
+    if let Some(vdso) = os::process::kernel_code() {
+        BUFFER.vdso[0].store(vdso.start, Ordering::Relaxed);
+        BUFFER.vdso[1].store(vdso.end, Ordering::Relaxed);
     }
-    // SAFETY: a zeroed `sigaction` is valid. `on_signal` uses only atomics and the unwinder, and does not allocate.
+    // SAFETY: `on_sample` uses only atomics and the unwinder, and does not allocate.
     // Before glibc 2.35 the unwinder takes a lock of the dynamic loader, so it is not async-signal-safe. `record` avoids
     // it in the heap profiler, the only code that unwinds regularly. What remains is that a thread may deadlock if it
     // is sampled during a panic or while it loads a library, and only while a profile is being recorded.
-    let result = unsafe {
-        let mut action: libc::sigaction = MaybeUninit::zeroed().assume_init();
-        action.sa_sigaction = on_signal as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
-        action.sa_flags = libc::SA_RESTART | libc::SA_SIGINFO;
-        libc::sigaction(libc::SIGPROF, &raw const action, ptr::null_mut())
-    };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    unsafe { os::sampling::install(on_sample) }
 }
 
-extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
-    if !BUFFER.in_use.load(Ordering::Relaxed) {
-        return;
+fn on_sample(address: usize) {
+    if BUFFER.in_use.load(Ordering::Relaxed) {
+        BUFFER.record(address);
     }
-    // SAFETY: the kernel passes a valid context to handlers installed with `SA_SIGINFO`. `errno` belongs to this thread
-    // and is restored for the interrupted code.
-    unsafe {
-        let errno = libc::__errno_location();
-        let before = *errno;
-        BUFFER.record(interrupted_address(context.cast()));
-        *errno = before;
-    }
-}
-
-/// The address of the next instruction of the interrupted code.
-///
-/// # Safety
-///
-/// `context` must be the pointer that the kernel passed to the signal handler.
-unsafe fn interrupted_address(context: *const libc::ucontext_t) -> usize {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: guaranteed by the caller.
-    return unsafe { (*context).uc_mcontext.gregs[libc::REG_RIP as usize] as usize };
-    #[cfg(target_arch = "aarch64")]
-    // SAFETY: guaranteed by the caller.
-    return unsafe { (*context).uc_mcontext.pc as usize };
-    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-    return {
-        _ = context;
-        0
-    };
 }
 
 impl SampleBuffer {
@@ -171,9 +133,7 @@ impl SampleBuffer {
             slot.addresses[0].store(address + 1, Ordering::Relaxed);
             depth = 1;
         }
-        // SAFETY: the system call takes no arguments.
-        let thread = unsafe { libc::syscall(libc::SYS_gettid) };
-        slot.thread.store(thread as i32, Ordering::Relaxed);
+        slot.thread.store(os::thread::current_id(), Ordering::Relaxed);
         slot.depth.store(depth, Ordering::Relaxed);
         slot.state.store(FULL, Ordering::Release);
     }

@@ -1,7 +1,6 @@
 //! Captures the stacks of all threads.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub fn thread_dump() -> Result<Profile, ProfileError> {
     let sampler = SignalSampler::start()?;
     let started = Instant::now();
-    let mut pending: BTreeMap<i32, String> = thread_ids()
+    let mut pending: BTreeMap<i32, String> = os::thread::all_ids()
         .into_iter()
         .filter(|thread| sampler.interrupt(*thread))
         .map(|thread| (thread, thread_name(thread)))
@@ -38,15 +37,7 @@ pub fn thread_dump() -> Result<Profile, ProfileError> {
     Ok(profile)
 }
 
-fn thread_ids() -> Vec<i32> {
-    let Ok(tasks) = fs::read_dir("/proc/self/task") else { return Vec::new() };
-    tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok()).collect()
-}
-
 /// The name of a thread, or its id if it has ended.
 pub(crate) fn thread_name(thread: i32) -> String {
-    match fs::read_to_string(format!("/proc/self/task/{thread}/comm")) {
-        Ok(name) => name.trim_end().to_owned(),
-        Err(_) => thread.to_string(),
-    }
+    os::thread::name(thread).unwrap_or_else(|| thread.to_string())
 }

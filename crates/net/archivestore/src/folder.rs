@@ -13,7 +13,6 @@ use std::time::Duration;
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
 use nonpoison::Mutex;
-use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 use crate::failure::Action;
 use crate::{check_name, check_size, is_name};
@@ -52,11 +51,7 @@ impl FolderStore {
     /// Checks that the network share is still mounted. Otherwise its objects would seem lost, and new ones would be
     /// written to the disk below the mount point.
     fn check_mount(&self) -> Result<(), StoreError> {
-        let is_mount_point = |path: &&Path| {
-            let found = statx(CWD, *path, AtFlags::empty(), StatxFlags::TYPE);
-            found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
-        };
-        let now = self.root.ancestors().find(is_mount_point).unwrap_or(Path::new(""));
+        let now = self.root.ancestors().find(|path| os::file_system::is_mount_point(path)).unwrap_or(Path::new(""));
         let mut known = self.mount.lock();
         if !now.starts_with(&*known) {
             return Err(StoreError::Unavailable(format!("nothing is mounted at {} any more", known.display())));

@@ -38,7 +38,7 @@ impl Ledger {
                 RELEASING.notify_waiters();
                 tokio::time::sleep(RELEASE_INTERVAL / 10).await;
                 // This fails only if the process is ending.
-                let _ending = tokio::task::spawn_blocking(profile::heap::release_free_memory).await;
+                let _ending = tokio::task::spawn_blocking(os::memory::release_free_memory).await;
                 peak = used;
             }
         }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use gotext::{io_error_text, strip_port};
 use nonpoison::Mutex;
-use rustix::net::sockopt;
+use os::tcp::KeepAlive;
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -113,12 +112,9 @@ pub async fn connect_first(
     }
 }
 
-/// Turns on the probes that detect a peer that is gone. They start after the connection was idle for `idle`.
-pub fn keep_alive(socket: impl AsFd, idle: Duration) -> rustix::io::Result<()> {
-    sockopt::set_socket_keepalive(&socket, true)?;
-    sockopt::set_tcp_keepidle(&socket, idle)?;
-    sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL)?;
-    sockopt::set_tcp_keepcnt(&socket, KEEPALIVE_PROBES)
+/// Go's probes for a peer that is gone. They start after the connection was idle for `idle`.
+pub fn keep_alive_after(idle: Duration) -> KeepAlive {
+    KeepAlive { idle, interval: KEEPALIVE_INTERVAL, probes: KEEPALIVE_PROBES }
 }
 
 async fn connect(address: SocketAddr, local: Option<IpAddr>) -> io::Result<TcpStream> {
@@ -128,7 +124,7 @@ async fn connect(address: SocketAddr, local: Option<IpAddr>) -> io::Result<TcpSt
     }
     let stream = socket.connect(address).await?;
     stream.set_nodelay(true)?;
-    keep_alive(&stream, KEEPALIVE_IDLE)?;
+    os::tcp::keep_alive(&stream, keep_alive_after(KEEPALIVE_IDLE))?;
     Ok(stream)
 }
 
@@ -194,8 +190,6 @@ mod tests {
     use std::sync::Barrier;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use rustix::net;
-
     use super::*;
 
     #[tokio::test]
@@ -222,10 +216,9 @@ mod tests {
 
     /// A listener with a full backlog, so that further connections get no response.
     fn unresponsive_listener() -> (TcpListener, std::net::TcpStream) {
-        let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).unwrap();
-        net::bind(&socket, &"127.0.0.1:0".parse::<SocketAddr>().unwrap()).unwrap();
-        net::listen(&socket, 0).unwrap();
-        let listener = TcpListener::from(socket);
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = socket.listen(0).unwrap().into_std().unwrap();
         let first = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         (listener, first)
     }
@@ -239,7 +232,7 @@ mod tests {
         drop(refused);
         let stream = connect_first(addresses.to_vec(), None).await.unwrap();
         assert_eq!(stream.peer_addr().unwrap(), addresses[2]);
-        assert_eq!(sockopt::tcp_keepidle(&stream), Ok(KEEPALIVE_IDLE));
+        assert_eq!(socket2::SockRef::from(&stream).tcp_keepalive_time().unwrap(), KEEPALIVE_IDLE);
         let error = connect_tcp(&addresses[1].to_string(), None).await.unwrap_err();
         assert_eq!(error.cause.kind(), io::ErrorKind::ConnectionRefused);
         assert_eq!(error.to_string(), format!("dial tcp {}: connect: connection refused", addresses[1]));

@@ -10,7 +10,7 @@ mod timeout_stream;
 mod tunnel;
 
 pub use dial::{
-    DialError, KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, connect_first, connect_tcp, connect_unix, keep_alive, resolve,
+    DialError, KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, connect_first, connect_tcp, connect_unix, keep_alive_after, resolve,
 };
 pub use outbound_proxy::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy, ProxyProtocol};
 pub use stream::{Accepted, Duplex, Stream, canonical};

@@ -134,7 +134,7 @@ impl Backend {
         let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "i/o timeout");
         let connected = tokio::time::timeout(DIAL_TIMEOUT, netio::connect_tcp(&self.endpoint.address, None)).await;
         let stream = connected.map_err(timed_out)?.map_err(|error| error.cause)?;
-        netio::keep_alive(&stream, netio::KEEPALIVE_INTERVAL)?;
+        os::tcp::keep_alive(&stream, netio::keep_alive_after(netio::KEEPALIVE_INTERVAL))?;
         Ok(stream)
     }
 

@@ -84,8 +84,7 @@ impl StubResolver {
     /// Reads the configuration of this machine. Unreadable files count as empty.
     pub fn system() -> Result<StubResolver, LookupError> {
         let read = |path: &str| std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        let host = read("/proc/sys/kernel/hostname").unwrap_or_default();
-        let resolv_conf = ResolvConf::parse(&read(RESOLV_CONF).unwrap_or_default(), host.trim());
+        let resolv_conf = ResolvConf::parse(&read(RESOLV_CONF).unwrap_or_default(), &os::hostname());
         StubResolver::new(resolv_conf, &read(HOSTS).unwrap_or_default(), DNS_PORT)
     }
 

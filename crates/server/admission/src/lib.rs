@@ -65,7 +65,7 @@ pub struct Overload {
 impl Overload {
     pub fn start(config: &OverloadConfig, metrics: Arc<Metrics>) -> io::Result<Overload> {
         Ok(Overload {
-            ledger: Ledger::new(config.response_memory.bytes(memory_budget::process_bytes())),
+            ledger: Ledger::new(config.response_memory.bytes(os::memory::limit_bytes())),
             watchers: Tally::default(),
             leases: Arc::default(),
             writes: Window::new(config.fair_share_requests, processors::used()),

@@ -18,8 +18,8 @@ use telemetry::logging::{self, Sinks, lines};
 
 /// Runs the program with the arguments and variables of this process.
 pub fn main() -> ExitCode {
-    cli::signals::terminate_as_pid_1();
-    profile::heap::limit_retained_memory(memory_budget::process_bytes());
+    os::signal::terminate_as_pid_1();
+    os::memory::limit_retained_memory(os::memory::limit_bytes());
     exit::ignore_user_signal();
     if let Err(line) = failpoint::start() {
         to_stdout(&format!("{line}\n"));

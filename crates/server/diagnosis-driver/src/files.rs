@@ -1,13 +1,14 @@
 //! Facts from the file system: when certificates expire, how much space is free, and whether the next start would find
 //! the files that it needs.
 
-use crate::next_start::{Start, check_writable, unusable};
+use crate::next_start::{Start, unusable};
 use crate::peer_port;
 use archive_driver::SharedArchiveState;
 use config::{Config, Url};
 use disk::{Disk, RealDisk};
 use integrity_driver::{IntegrityDriver, StartFault};
 use member::context::MemberContext;
+use os::file_system::{check_writable, free_inodes, is_in_memory};
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
 use sockets::security::{CertificateFile, Listeners};
@@ -162,9 +163,8 @@ impl Inventory {
     }
 }
 
-/// Some file systems report no inodes at all.
 fn lacks_inodes(folder: &Path) -> bool {
-    rustix::fs::statvfs(folder).is_ok_and(|found| found.f_files > 0 && found.f_favail < FREE_INODES_MIN)
+    free_inodes(folder).is_some_and(|free| free < FREE_INODES_MIN)
 }
 
 /// A start opens them for writing, to lock them. The loss of a file or of the directory has a finding of its own.
@@ -175,13 +175,6 @@ fn unusable_segment(segments: Result<Vec<PathBuf>, WalError>) -> Option<Unusable
         Err(_) => return None,
     };
     if error.kind() == io::ErrorKind::NotFound { None } else { unusable("the log", &path, Err(error)) }
-}
-
-fn is_in_memory(folder: &Path) -> bool {
-    // From statfs(2) of Linux.
-    const TMPFS_MAGIC: i128 = 0x0102_1994;
-    const RAMFS_MAGIC: i128 = 0x8584_58f6;
-    rustix::fs::statfs(folder).is_ok_and(|found| [TMPFS_MAGIC, RAMFS_MAGIC].contains(&i128::from(found.f_type)))
 }
 
 impl Certificates {

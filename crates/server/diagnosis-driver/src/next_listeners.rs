@@ -2,8 +2,9 @@
 
 use crate::next_start::{check_creatable, unusable};
 use config::{Config, Url};
+use os::errno::EADDRINUSE;
+use os::tcp::count_listeners;
 use proto::quoratepb::UnusableFile;
-use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -33,7 +34,7 @@ pub fn unusable_listener(next: &Config, running: &Config) -> Option<UnusableFile
         let is_taken = (wanted != held && wanted[..position].iter().any(is_rival))
             || (is_widened && count_listeners(address.port()) > own.len());
         let outcome = if is_taken && !next.socket_reuse_port {
-            Err(Errno::ADDRINUSE.into())
+            Err(io::Error::from_raw_os_error(EADDRINUSE))
         } else {
             // This process will free its port. But a listener keeps an address that the machine has lost.
             let port = if own.is_empty() { address.port() } else { 0 };
@@ -68,15 +69,6 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     share_host && one.port() == other.port() && one.port() != 0
 }
 
-/// The sockets of all processes that listen on this port.
-fn count_listeners(port: u16) -> usize {
-    const LISTENING: &str = "0A";
-    let ending = format!(":{port:04X}");
-    let is_on_port = |line: &&str| matches!(Vec::from_iter(line.split_whitespace())[..], [_, local, _, LISTENING, ..] if local.ends_with(&ending));
-    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(std::fs::read_to_string);
-    tables.iter().flatten().flat_map(|table| table.lines()).filter(is_on_port).count()
-}
-
 /// The socket does not listen, so it is in nobody's way.
 fn check_address(address: SocketAddr, reuses_port: bool) -> io::Result<()> {
     // A wildcard falls back to IPv4 on a machine without IPv6.
@@ -90,7 +82,7 @@ fn check_address(address: SocketAddr, reuses_port: bool) -> io::Result<()> {
 fn check_socket_file(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Ok(found) if found.file_type().is_socket() => Ok(()),
-        Ok(_) => Err(Errno::ADDRINUSE.into()),
+        Ok(_) => Err(io::Error::from_raw_os_error(EADDRINUSE)),
         Err(_) => check_creatable(path),
     }
 }

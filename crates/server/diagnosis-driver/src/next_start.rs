@@ -6,8 +6,8 @@ use archivestore::KeySource;
 use config::{ArchiveConfig, AuditOutput, Config};
 use member::startup::options::{member_dir, version};
 use nonpoison::Mutex;
+use os::file_system::check_writable;
 use proto::quoratepb::UnusableFile;
-use rustix::fs::{Access, AtFlags, CWD};
 use state::{StateReader, Version};
 use std::ffi::OsString;
 use std::io;
@@ -300,7 +300,7 @@ fn check_certificate(cert: &Path, key: &Path) -> io::Result<()> {
 
 pub fn check_creatable(file: &Path) -> io::Result<()> {
     if file.is_dir() {
-        return Err(rustix::io::Errno::ISDIR.into());
+        return Err(io::Error::from_raw_os_error(os::errno::EISDIR));
     }
     check_writable(&if file.exists() { file.to_owned() } else { Path::new(".").join(file).with_file_name("") })
 }
@@ -308,10 +308,6 @@ pub fn check_creatable(file: &Path) -> io::Result<()> {
 fn check_creatable_with_parents(file: &Path) -> io::Result<()> {
     let missing = file.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists());
     check_creatable(missing.last().unwrap_or(file))
-}
-
-pub fn check_writable(path: &Path) -> io::Result<()> {
-    Ok(rustix::fs::accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS)?)
 }
 
 fn check_readable(file: &Path) -> io::Result<()> {

@@ -142,9 +142,7 @@ pub(crate) fn identity(path: &Path) -> io::Result<(u64, u64)> {
 
 /// Whether this process has the file open for writing. The scrub opens files by their names too, but only to read them.
 pub(crate) fn is_written(file: (u64, u64)) -> io::Result<bool> {
-    let is_writable = |link: &Path| link.symlink_metadata().is_ok_and(|found| found.mode() & 0o200 != 0);
-    let mut links = fs::read_dir("/proc/self/fd")?.flatten().map(|descriptor| descriptor.path());
-    Ok(links.any(|link| identity(&link).is_ok_and(|found| found == file) && is_writable(&link)))
+    os::process::has_open_for_writing(file)
 }
 
 fn is_gone(error: &io::Error) -> bool {

@@ -25,7 +25,7 @@ pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox
                 (first_needed, purge_at) = (needed, Some(Instant::now()));
                 if needed.is_none() {
                     reader.clear();
-                    profile::heap::release_free_memory();
+                    os::memory::release_free_memory();
                 }
             }
             Err(RecvTimeoutError::Timeout) => {}

@@ -1,7 +1,7 @@
 //! The DNS listeners.
 
 use crate::ServicesError;
-use crate::datagrams::{self, DatagramSocket};
+use crate::datagrams::DatagramSocket;
 use config::DnsConfig;
 use nonpoison::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use rand::SeedableRng;
@@ -75,10 +75,10 @@ pub struct Sockets {
 impl Sockets {
     pub fn bind(config: &DnsConfig) -> Result<Sockets, ServicesError> {
         let failed = |network, address: &SocketAddr, source| ServicesError::Bind { network, address: *address, source };
-        let udp = |address: &SocketAddr| datagrams::bind(*address).map_err(|error| failed("udp", address, error));
+        let udp = |address: &SocketAddr| os::datagram::bind(*address).map_err(|error| failed("udp", address, error));
         let tcp = |address: &SocketAddr| {
             sockets::tcp::listen(*address, sockets::tcp::Options::default())
-                .map_err(|error| failed("tcp", address, error.into()))
+                .map_err(|error| failed("tcp", address, error))
         };
         let udp = config.udp.iter().map(udp).collect::<Result<_, _>>()?;
         Ok(Sockets { udp, tcp: config.tcp.iter().map(tcp).collect::<Result<_, _>>()? })

@@ -109,7 +109,7 @@ impl Worker {
         }
         if readers.changes >= BURST_CHANGES_MIN && self.facts_made.is_some_and(|made| made.elapsed() >= BURST_END) {
             readers.changes = 0;
-            drop(tokio::task::spawn_blocking(profile::heap::release_free_memory));
+            drop(tokio::task::spawn_blocking(os::memory::release_free_memory));
         }
         if self.writer.is_ready(&view) {
             let may_put = view.alarms().all().is_empty();

@@ -23,10 +23,10 @@ impl Signal {
         }
     }
 
-    fn number(self) -> libc::c_int {
+    fn number(self) -> os::signal::Signal {
         match self {
-            Signal::Interrupt => libc::SIGINT,
-            Signal::Terminate => libc::SIGTERM,
+            Signal::Interrupt => os::signal::Signal::INT,
+            Signal::Terminate => os::signal::Signal::TERM,
         }
     }
 }
@@ -116,7 +116,7 @@ fn start_thread() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let listen = |kind: SignalKind| {
         let _entered = runtime.enter();
-        unix::signal(kind).inspect(|_| cli::signals::mark_handled(kind.as_raw_value()))
+        unix::signal(kind).inspect(|_| os::signal::mark_handled(os::signal::Signal(kind.as_raw_value())))
     };
     let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
     let forward = async move {
@@ -139,28 +139,21 @@ pub const MISUSE: i32 = 2;
 pub const FAILURE: i32 = 1;
 
 /// Ignores SIGUSR1, as etcd does. Must be called before threads start.
-#[expect(unsafe_code, reason = "signal dispositions have no safe interface in the standard library")]
 pub fn ignore_user_signal() {
-    // SAFETY: ignoring a signal runs no code of ours.
-    unsafe { libc::signal(libc::SIGUSR1, libc::SIG_IGN) };
+    os::signal::ignore(os::signal::Signal::USR1);
 }
 
 /// Lets the next SIGINT end the process at once.
 pub fn exit_at_next_interrupt() {
-    cli::signals::terminate_on_next(libc::SIGINT);
+    os::signal::terminate_on_next(Signal::Interrupt.number());
 }
 
 /// Ends the process by the signal that stopped it, so that its parent sees the cause. Process 1 does not end by signals
 /// and exits with code 0 instead.
-#[expect(unsafe_code, reason = "signal dispositions have no safe interface in the standard library")]
 pub fn exit_by_signal(signal: Signal) -> ! {
     if std::process::id() != 1 {
         telemetry::logging::flush();
-        // SAFETY: the default disposition replaces the runtime's handler; nothing runs here after the signal.
-        unsafe {
-            libc::signal(signal.number(), libc::SIG_DFL);
-            libc::raise(signal.number());
-        }
+        os::signal::raise_unhandled(signal.number());
     }
     std::process::exit(0)
 }

@@ -64,7 +64,7 @@ fn bind_tcp(address: &str, reuse_port: bool) -> Result<Bound, ListenError> {
     let with_port = if address.ends_with(':') { &format!("{address}0") } else { address };
     let at = resolve(with_port).map_err(|failure| failed(go_io_text(&failure)))?;
     let bound = tcp::listen(at, tcp::Options { reuse_port, ..tcp::Options::default() });
-    bound.map(Bound::Tcp).map_err(|failure| failed(format!("bind: {}", go_io_text(&failure.into()))))
+    bound.map(Bound::Tcp).map_err(|failure| failed(format!("bind: {}", go_io_text(&failure))))
 }
 
 /// The first IPv4 address, or else the first address. `localhost` resolves without a hosts file, as in an empty
@@ -155,25 +155,13 @@ impl ConnectionLimits {
 
     /// Raises the limit of open files to its maximum, and divides it.
     pub fn measure() -> Result<ConnectionLimits, FileLimitError> {
-        use rustix::process::{Resource, getrlimit, setrlimit};
-        let mut limit = getrlimit(Resource::Nofile);
-        if limit.current != limit.maximum {
-            let raised = rustix::process::Rlimit { current: limit.maximum, ..limit };
-            if setrlimit(Resource::Nofile, raised).is_ok() {
-                limit.current = limit.maximum;
-            }
-        }
-        let files = limit.current.unwrap_or(u64::MAX);
+        os::process::raise_open_files_limit();
+        let files = os::process::open_files_limit();
         if files <= OWN_FDS {
             return Err(FileLimitError(files));
         }
         Ok(ConnectionLimits::of(files))
     }
-}
-
-/// The number of descriptors that this process has open; `None` without `/proc`, or if none is left to read it.
-pub fn open_files() -> Option<usize> {
-    std::fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
 }
 
 /// The connection limit of a process that is not a member and has no other listeners.

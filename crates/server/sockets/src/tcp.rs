@@ -2,15 +2,13 @@
 //! `net.ipv6.bindv6only` says, and keep-alive probes detect peers that are gone.
 
 use netio::{KEEPALIVE_IDLE, KEEPALIVE_INTERVAL};
-use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
+use os::tcp::ListenOptions;
+use std::io;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
-/// The maximum number of connections that wait to be accepted. The kernel lowers it to its own setting, which Go uses too.
-const BACKLOG: i32 = 65_535;
 /// The most unsent bytes that the kernel buffers for a client that does not read. It would otherwise hold megabytes,
 /// which no budget counts.
-#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Options of a listener.
@@ -34,33 +32,17 @@ impl Options {
 }
 
 /// Binds a non-blocking listener.
-pub fn listen(at: SocketAddr, options: Options) -> rustix::io::Result<TcpListener> {
+pub fn listen(at: SocketAddr, options: Options) -> io::Result<TcpListener> {
     let all = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), at.port());
     // This fails without IPv6, or if another process has the port in one of the families.
     let both = if at.ip().is_unspecified() { open(all, options, true).ok() } else { None };
     both.map_or_else(|| open(at, options, false), Ok)
 }
 
-fn open(at: SocketAddr, options: Options, both_families: bool) -> rustix::io::Result<TcpListener> {
-    let family = if at.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = net::socket_with(family, SocketType::STREAM, flags, None)?;
-    // A restart must not wait for closed connections of the last run. A port with a live listener stays taken.
-    sockopt::set_socket_reuseaddr(&socket, true)?;
-    if options.reuse_port {
-        sockopt::set_socket_reuseport(&socket, true)?;
-    }
-    if both_families {
-        sockopt::set_ipv6_v6only(&socket, false)?;
-    }
-    // Accepted connections inherit these options.
-    netio::keep_alive(&socket, options.keepalive_idle)?;
-    // An old kernel lacks the option, and serves all the same.
-    #[cfg(target_os = "linux")]
-    let _unknown = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-    net::bind(&socket, &at)?;
-    net::listen(&socket, BACKLOG)?;
-    Ok(TcpListener::from(socket))
+fn open(at: SocketAddr, options: Options, both_families: bool) -> io::Result<TcpListener> {
+    let keep_alive = netio::keep_alive_after(options.keepalive_idle);
+    let reuse_port = options.reuse_port;
+    os::tcp::listen(at, ListenOptions { reuse_port, both_families, keep_alive, unsent_bytes_max: UNSENT_BYTES_MAX })
 }
 
 #[cfg(test)]
@@ -96,9 +78,10 @@ mod tests {
         let listener = opened("127.0.0.1:0");
         let _client = TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
         let (stream, _) = listener.accept().expect("it came");
-        assert_eq!(sockopt::socket_keepalive(&stream), Ok(true));
-        assert_eq!(sockopt::tcp_keepidle(&stream), Ok(Duration::from_secs(30)));
-        assert_eq!(sockopt::tcp_keepintvl(&stream), Ok(Duration::from_secs(15)));
-        assert_eq!(sockopt::tcp_keepcnt(&stream), Ok(9));
+        let socket = socket2::SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(30));
+        assert_eq!(socket.tcp_keepalive_interval().unwrap(), Duration::from_secs(15));
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), 9);
     }
 }

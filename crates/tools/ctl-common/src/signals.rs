@@ -84,7 +84,7 @@ pub async fn wait_for_interrupt() -> Result<(), Exit> {
 pub fn listen(kind: SignalKind) -> Result<Signal, Exit> {
     let listener = tokio::signal::unix::signal(kind);
     let listener = listener.map_err(|error| Exit::error(format!("cannot wait for signals: {error}")))?;
-    cli::signals::mark_handled(kind.as_raw_value());
+    os::signal::mark_handled(os::signal::Signal(kind.as_raw_value()));
     Ok(listener)
 }
 

@@ -3,12 +3,12 @@
 //! During the input, the terminal passes on each byte immediately and sends no signals. So Ctrl-C can restore the
 //! terminal before it ends the program.
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, IsTerminal, Read};
 
 use cli::exit::{Exit, INTERRUPTED};
 use cli::print;
-use rustix::process::{Signal, getpid, kill_process};
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, isatty, tcgetattr, tcsetattr};
+use os::signal::{self, Signal};
+use os::terminal::RawMode;
 
 pub const INTERRUPT: u8 = 0x03;
 pub const END_OF_INPUT: u8 = 0x04;
@@ -20,7 +20,7 @@ const DELETE: u8 = 0x7f;
 pub fn read_password(prompt: &str) -> Result<String, Exit> {
     let unreadable = |error: io::Error| Exit::error(format!("the password cannot be read: {error}"));
     // Disable the echo before the prompt, because the user may type as soon as it appears.
-    let raw_mode = if isatty(io::stdin()) { Some(RawMode::new().map_err(unreadable)?) } else { None };
+    let raw_mode = if io::stdin().is_terminal() { Some(RawMode::new().map_err(unreadable)?) } else { None };
     print(prompt)?;
     let secret = if raw_mode.is_some() { read_typed() } else { read_line().map(Some) };
     drop(raw_mode);
@@ -28,7 +28,7 @@ pub fn read_password(prompt: &str) -> Result<String, Exit> {
     if let Some(secret) = secret.map_err(unreadable)? {
         return Ok(secret);
     }
-    kill_process(getpid(), Signal::INT).map_err(|error| unreadable(error.into()))?;
+    signal::send(std::process::id(), Signal::INT).map_err(unreadable)?;
     Err(Exit::silent(INTERRUPTED))
 }
 
@@ -43,28 +43,6 @@ fn read_line() -> io::Result<String> {
     let end = line.trim_end_matches(['\r', '\n']).len();
     line.truncate(end);
     Ok(line)
-}
-
-/// The terminal passes on bytes without echo. The previous settings are restored when this is dropped.
-pub struct RawMode(Termios);
-
-impl RawMode {
-    pub fn new() -> io::Result<RawMode> {
-        let before = tcgetattr(io::stdin())?;
-        let mut raw = before.clone();
-        raw.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ICANON | LocalModes::ISIG;
-        raw.special_codes[SpecialCodeIndex::VMIN] = 1;
-        raw.special_codes[SpecialCodeIndex::VTIME] = 0;
-        tcsetattr(io::stdin(), OptionalActions::Now, &raw)?;
-        Ok(RawMode(before))
-    }
-}
-
-impl Drop for RawMode {
-    fn drop(&mut self) {
-        // If the terminal is gone, there is nothing to restore.
-        let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
-    }
 }
 
 fn read_typed() -> io::Result<Option<String>> {

@@ -64,7 +64,7 @@ pub fn source() -> Vec<Suite> {
         suite("cargo-features", "the tests of one crate reuse the build of all")
             .needs(&[Registry])
             .short(Background, "{xtask} features"),
-        suite("layers", "crates depend on each other only in the permitted order")
+        suite("layers", "crates use only what their layer permits, and ARCHITECTURE.md lists them")
             .needs(&[Registry])
             .short(Background, "{xtask} layers"),
         suite("dependencies", "deny.toml permits the licences, sources and duplicates of all dependencies")

@@ -89,7 +89,7 @@ impl Faults {
             return self.planned_error(operation).map_or(Ok(Turn::Normal), Err);
         }
         if self.read_only && operation != Operation::Sync {
-            return Err(io::Error::from_raw_os_error(libc::EROFS));
+            return Err(io::Error::from_raw_os_error(os::errno::EROFS));
         }
         if self.cut_at == Some(self.operations) {
             self.is_power_off = true;

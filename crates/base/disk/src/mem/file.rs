@@ -16,7 +16,7 @@ pub(super) struct MemFile {
 
 impl MemFile {
     fn check_writable(&self) -> io::Result<()> {
-        if self.writable { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EBADF)) }
+        if self.writable { Ok(()) } else { Err(io::Error::from_raw_os_error(os::errno::EBADF)) }
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -213,7 +213,7 @@ impl Machine {
         match self.faults.capacity {
             Some(capacity) if growth > 0 && self.used + growth > capacity => {
                 self.faults.counters.full += 1;
-                Err(io::Error::from_raw_os_error(libc::ENOSPC))
+                Err(io::Error::from_raw_os_error(os::errno::ENOSPC))
             }
             Some(_) => {
                 self.used += growth;
@@ -244,8 +244,8 @@ impl Disk for MemDisk {
         })?;
         let ino = match (found, how) {
             (Some(ino), Open::Read | Open::Write | Open::Create { .. }) => ino,
-            (Some(_), Open::CreateNew { .. }) => return Err(io::Error::from_raw_os_error(libc::EEXIST)),
-            (None, Open::Read | Open::Write) => return Err(io::Error::from_raw_os_error(libc::ENOENT)),
+            (Some(_), Open::CreateNew { .. }) => return Err(io::Error::from_raw_os_error(os::errno::EEXIST)),
+            (None, Open::Read | Open::Write) => return Err(io::Error::from_raw_os_error(os::errno::ENOENT)),
             (None, Open::Create { mode } | Open::CreateNew { mode }) => {
                 self.change(Operation::Name, |machine| machine.tree.create_file(path, mode))?
             }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path};
 
+use os::errno;
 use rng::Rng;
 
 use super::content::Content;
@@ -87,7 +88,7 @@ fn os_error(number: i32) -> io::Error {
 }
 
 fn not_found() -> io::Error {
-    os_error(libc::ENOENT)
+    os_error(errno::ENOENT)
 }
 
 /// The names in `path`. Relative paths also start at the root.
@@ -130,21 +131,21 @@ impl Tree {
     pub(super) fn dir(&self, ino: Ino) -> io::Result<&Dir> {
         match self.node(ino)? {
             Node::Dir(dir) => Ok(dir),
-            Node::File(_) => Err(os_error(libc::ENOTDIR)),
+            Node::File(_) => Err(os_error(errno::ENOTDIR)),
         }
     }
 
     pub(super) fn file(&self, ino: Ino) -> io::Result<&FileNode> {
         match self.node(ino)? {
             Node::File(file) => Ok(file),
-            Node::Dir(_) => Err(os_error(libc::EISDIR)),
+            Node::Dir(_) => Err(os_error(errno::EISDIR)),
         }
     }
 
     pub(super) fn file_mut(&mut self, ino: Ino) -> io::Result<&mut FileNode> {
         match self.nodes.get_mut(&ino).ok_or_else(not_found)? {
             Node::File(file) => Ok(file),
-            Node::Dir(_) => Err(os_error(libc::EISDIR)),
+            Node::Dir(_) => Err(os_error(errno::EISDIR)),
         }
     }
 
@@ -174,7 +175,7 @@ impl Tree {
     /// The parent directory of `path`, and its last name.
     fn parent(&self, path: &Path) -> io::Result<(Ino, String)> {
         let mut names = names(path);
-        let last = names.pop().ok_or_else(|| os_error(libc::EINVAL))?;
+        let last = names.pop().ok_or_else(|| os_error(errno::EINVAL))?;
         let parent = self.walk(&names)?;
         self.dir(parent)?;
         Ok((parent, last))
@@ -206,7 +207,7 @@ impl Tree {
                 }
             };
         }
-        self.dir(at).map(drop).map_err(|_| os_error(libc::EEXIST))
+        self.dir(at).map(drop).map_err(|_| os_error(errno::EEXIST))
     }
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
@@ -220,9 +221,9 @@ impl Tree {
             match (self.node(moved)?, self.node(target)?) {
                 (Node::File(_), Node::File(_)) => {}
                 (Node::Dir(_), Node::Dir(dir)) if dir.now.is_empty() => {}
-                (Node::Dir(_), Node::Dir(_)) => return Err(os_error(libc::ENOTEMPTY)),
-                (Node::Dir(_), Node::File(_)) => return Err(os_error(libc::ENOTDIR)),
-                (Node::File(_), Node::Dir(_)) => return Err(os_error(libc::EISDIR)),
+                (Node::Dir(_), Node::Dir(_)) => return Err(os_error(errno::ENOTEMPTY)),
+                (Node::Dir(_), Node::File(_)) => return Err(os_error(errno::ENOTDIR)),
+                (Node::File(_), Node::Dir(_)) => return Err(os_error(errno::EISDIR)),
             }
         }
         self.change(NameChange(vec![(from_dir, from_name, None), (to_dir, to_name, Some(moved))]));

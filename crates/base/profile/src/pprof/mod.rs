@@ -19,7 +19,7 @@ use crate::symbols::{self, Symbol};
 
 /// Encodes and compresses a profile.
 pub fn encode(profile: &Profile) -> io::Result<Vec<u8>> {
-    let message = Encoder::default().encode(profile, &symbols::executable_mappings());
+    let message = Encoder::default().encode(profile, &os::process::executable_mappings());
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
     gzip.write_all(&message.encode_to_vec())?;
     gzip.finish()
@@ -35,7 +35,7 @@ struct Encoder {
 }
 
 impl Encoder {
-    fn encode(mut self, profile: &Profile, mappings: &[symbols::Mapping]) -> messages::Profile {
+    fn encode(mut self, profile: &Profile, mappings: &[os::process::Mapping]) -> messages::Profile {
         // The format requires that the first string is empty.
         self.string("");
         self.message.sample_type = profile.value_types.iter().map(|value_type| self.value_type(*value_type)).collect();
@@ -85,7 +85,7 @@ impl Encoder {
         id
     }
 
-    fn location(&mut self, address: usize, mappings: &[symbols::Mapping]) -> u64 {
+    fn location(&mut self, address: usize, mappings: &[os::process::Mapping]) -> u64 {
         if let Some(id) = self.locations.get(&address) {
             return *id;
         }

@@ -4,7 +4,6 @@ use std::io;
 use std::time::Duration;
 
 use netio::{Accepted, Duplex, Stream, TimeoutStream};
-use rustix::net::sockopt;
 
 use super::url::PeerUrl;
 use crate::config::Dialing;
@@ -42,9 +41,7 @@ pub(super) async fn connect(url: &PeerUrl, dialing: &Dialing, write_timeout: Dur
 /// Limits how long data may wait in the kernel's send buffer.
 fn limit_unsent_time(stream: Stream, timeout: Duration) -> io::Result<Stream> {
     if let Stream::Tcp(tcp) = &stream {
-        // The kernel stores the value as a signed integer.
-        let millis = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).min(i32::MAX as u32);
-        sockopt::set_tcp_user_timeout(tcp, millis)?;
+        os::tcp::limit_unsent_time(tcp, timeout)?;
     }
     Ok(stream)
 }
@@ -102,6 +99,6 @@ mod tests {
         assert_eq!(started.elapsed().as_secs(), write_timeout.as_secs());
         other_end.set_nonblocking(true).unwrap();
         let Ok(Stream::Tcp(accepted)) = accept(Accepted::Tcp(other_end), write_timeout) else { panic!("not TCP") };
-        assert_eq!(sockopt::tcp_user_timeout(&accepted), Ok(7000));
+        assert_eq!(socket2::SockRef::from(&accepted).tcp_user_timeout().unwrap(), Some(write_timeout));
     }
 }

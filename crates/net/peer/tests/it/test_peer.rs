@@ -13,7 +13,7 @@ use nonpoison::{Condvar, Mutex};
 use peer::*;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
 use proto::raftpb::Message;
-use rustix::net;
+use socket2::{Domain, Socket, Type};
 use state::Version;
 
 /// Only a hanging test takes this long.
@@ -248,10 +248,10 @@ pub fn listen() -> (TcpListener, String) {
 
 /// A URL at which connections are refused. The port stays reserved while the socket exists.
 pub fn refusing_url() -> (OwnedFd, String) {
-    let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).unwrap();
-    net::bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    let address = SocketAddr::try_from(net::getsockname(&socket).unwrap()).unwrap();
-    (socket, format!("http://{address}"))
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+    let address = socket.local_addr().unwrap().as_socket().unwrap();
+    (socket.into(), format!("http://{address}"))
 }
 
 pub fn member(id: u64, url: &str) -> Member {

@@ -42,12 +42,6 @@ pub struct ProxyMembers {
     registered: Mutex<BTreeMap<Bytes, Member>>,
 }
 
-/// The host name of this machine; empty if it is unknown.
-fn hostname() -> String {
-    let read = std::fs::read_to_string("/proc/sys/kernel/hostname");
-    read.map_or_else(|_| String::new(), |name| name.trim().to_owned())
-}
-
 fn member(name: String, address: String) -> Member {
     Member { name, client_urls: vec![address], ..Member::default() }
 }
@@ -74,7 +68,7 @@ fn decode_entry(kv: &KeyValue) -> Option<Member> {
 impl ProxyMembers {
     pub fn new(address: &str, registration: Option<Registration>, namespace: Namespace) -> ProxyMembers {
         ProxyMembers {
-            own: member(hostname(), address.to_owned()),
+            own: member(os::hostname(), address.to_owned()),
             registration,
             namespace,
             registered: Mutex::default(),

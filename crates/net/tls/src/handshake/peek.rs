@@ -1,20 +1,12 @@
 //! Reads the first byte of a socket without consuming it.
 
 use std::io;
-use std::os::fd::AsFd;
 
-use rustix::net::{RecvFlags, recv};
+use os::tcp::peek_byte;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::Peek;
-
-/// Returns the next byte, or `None` at the end.
-fn peek_byte(socket: impl AsFd) -> io::Result<Option<u8>> {
-    let mut byte = [0; 1];
-    let (len, _) = recv(socket, &mut byte[..], RecvFlags::PEEK)?;
-    Ok(byte[..len].first().copied())
-}
 
 impl Peek for TcpStream {
     async fn first_byte(&self) -> io::Result<Option<u8>> {

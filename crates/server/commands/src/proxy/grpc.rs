@@ -8,7 +8,7 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, TypedFlag, Values};
 use http::{Request, Response};
 use proxy::grpc::{ConnectionOptions, Listener, Options, Registration, Socket, serve};
-use sockets::listen::{ConnectionLimits, Listening, SocketFile, open_files};
+use sockets::listen::{ConnectionLimits, Listening, SocketFile};
 use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -176,7 +176,7 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let prefix = flags.get(RESOLVER_PREFIX).to_owned();
     let budget = flags.get(RESPONSE_MEMORY_BUDGET).parse::<config::MemoryBudget>();
     let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
-    let memory = memory_budget::process_bytes();
+    let memory = os::memory::limit_bytes();
     let budget_bytes = budget.bytes(memory);
     let limits = ConnectionLimits::measure()
         .inspect_err(|why| logging::warn("connections are not limited", &[("reason", why.to_string().into())]))
@@ -184,7 +184,7 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
         .map(|limits| limits.at_most(memory_budget::connections_max(memory, budget_bytes)));
     let options = Options {
         connections_max: limits.map_or(usize::MAX, |limits| limits.clients),
-        files: limits.map(|limits| (limits.files, Box::new(open_files) as _)),
+        files: limits.map(|limits| (limits.files, Box::new(os::process::open_files) as _)),
         budget_bytes,
         cluster,
         http1_connector,

@@ -86,7 +86,7 @@ async fn listen(address: &str) -> Result<TcpListener, Exit> {
 }
 
 fn bind(address: &str, at: SocketAddr, options: tcp::Options) -> Result<TcpListener, Exit> {
-    let listener = tcp::listen(at, options).map_err(io::Error::from).and_then(TcpListener::from_std);
+    let listener = tcp::listen(at, options).and_then(TcpListener::from_std);
     listener.map_err(|error| refused(format!("listen tcp {address}: bind: {}", go_io_text(&error))))
 }
 

@@ -5,11 +5,9 @@
 
 use disk::{File, Lock};
 use nonpoison::Mutex;
-use rustix::mm::{MapFlags, MremapFlags, ProtFlags, mlock, mmap, mremap, munmap};
-use std::ffi::c_void;
+use os::memory::LockedMapping;
 use std::io;
 use std::path::Path;
-use std::ptr::null_mut;
 use std::sync::Arc;
 use telemetry::logging;
 
@@ -18,7 +16,7 @@ pub struct LockedPages {
     inner: Arc<dyn File>,
     /// The same file, for the mapping.
     mapped: std::fs::File,
-    pages: Mutex<Option<Pages>>,
+    pages: Mutex<Option<LockedMapping>>,
 }
 
 impl LockedPages {
@@ -35,9 +33,9 @@ impl LockedPages {
             None if len > 0 => {
                 let refusal =
                     |why| io::Error::other(format!("--memory-mlock: {len} bytes can't be locked in memory: {why}"));
-                *pages = Some(Pages::lock(&self.mapped, len).map_err(refusal)?);
+                *pages = Some(LockedMapping::new(&self.mapped, len).map_err(refusal)?);
             }
-            Some(locked) if locked.len != len && len > 0 => {
+            Some(locked) if locked.len_bytes() != len && len > 0 => {
                 if let Err(why) = locked.resize(len) {
                     let fields = [("size-bytes", len.into()), ("error", why.to_string().into())];
                     logging::warn("failed to lock the database's new pages in memory", &fields);
@@ -85,56 +83,14 @@ impl File for LockedPages {
     }
 }
 
-/// A locked mapping that is never read.
-struct Pages {
-    address: *mut c_void,
-    len: usize,
-}
-
-#[expect(unsafe_code, reason = "mappings have no safe interface")]
-// SAFETY: the address is only ever given back to the system, which takes it from any thread.
-unsafe impl Send for Pages {}
-
-#[expect(unsafe_code, reason = "mappings have no safe interface")]
-impl Pages {
-    /// `len` is not 0.
-    fn lock(file: &std::fs::File, len: usize) -> io::Result<Pages> {
-        // SAFETY: the system chooses an address that is free; no reference into the mapping is ever made.
-        let address = unsafe { mmap(null_mut(), len, ProtFlags::READ, MapFlags::SHARED, file, 0)? };
-        let pages = Pages { address, len };
-        // SAFETY: this is the mapping made above, in its whole length.
-        unsafe { mlock(address, len)? };
-        Ok(pages)
-    }
-
-    /// Resizes the mapping. New pages are locked as well.
-    fn resize(&mut self, len: usize) -> io::Result<()> {
-        // SAFETY: the mapping is ours, has this length, and nothing refers into it, so that it may move.
-        self.address = unsafe { mremap(self.address, self.len, len, MremapFlags::MAYMOVE)? };
-        self.len = len;
-        Ok(())
-    }
-}
-
-#[expect(unsafe_code, reason = "mappings have no safe interface")]
-impl Drop for Pages {
-    fn drop(&mut self) {
-        // SAFETY: the mapping is ours, has this length, and nothing refers into it. It fails for no mapping that
-        // exists.
-        unsafe { munmap(self.address, self.len).unwrap_or_default() };
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use disk::{Disk, Open, RealDisk};
 
-    /// The locked memory of this process in kB. No other test locks memory.
+    /// No other test locks memory.
     fn locked() -> u64 {
-        let status = std::fs::read_to_string("/proc/self/status").expect("a status");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmLck:")).expect("a line");
-        line.trim().trim_end_matches(" kB").parse().expect("a number")
+        os::usage::locked_bytes().expect("the system tells it")
     }
 
     #[test]
@@ -147,7 +103,7 @@ mod tests {
         for len in [16 << 10, 48 << 10, 8 << 10] {
             file.set_len(len).expect("a length");
             file.sync_data().expect("locked");
-            assert_eq!(locked(), len >> 10);
+            assert_eq!(locked(), len);
         }
         drop(file);
         assert_eq!(locked(), 0);

@@ -46,7 +46,7 @@ pub fn joined(config: &Config, disk: Arc<dyn Disk>, start: FirstStart) -> Result
 fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<BootOptions, StartError> {
     let seed = std::hash::RandomState::new().build_hasher().finish();
     let options = config::member_options::boot_options(config, disk, seed).map_err(StartError::Options)?;
-    let options = options.within_memory(memory_budget::own_work_bytes(memory_budget::process_bytes()));
+    let options = options.within_memory(memory_budget::own_work_bytes(os::memory::limit_bytes()));
     Ok(BootOptions {
         peer_urls: found.own_urls(config),
         initial_cluster: initial_members(found.cluster),

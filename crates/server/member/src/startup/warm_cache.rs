@@ -13,7 +13,7 @@ const STEP_BYTES: u64 = 1 << 20;
 
 /// Begins in the background, unless the database would take more than half of the memory.
 pub fn start(db: PathBuf) {
-    let bytes_max = memory_budget::process_bytes().unwrap_or(0) / 2;
+    let bytes_max = os::memory::limit_bytes().unwrap_or(0) / 2;
     let fetch_or_warn = move || fetch(&RealDisk, &db, bytes_max).unwrap_or_else(|error| warn(&error));
     if let Err(error) = runtime::spawn("warm-cache", fetch_or_warn) {
         warn(&error);

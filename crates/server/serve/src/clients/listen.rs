@@ -13,7 +13,7 @@ use member::context::MemberContext;
 use memory_budget::Ledger;
 use netio::{Accepted, Stream};
 use proto::quoratepb::episode::Kind;
-use sockets::listen::{ConnectionLimits, Listening, open_files};
+use sockets::listen::{ConnectionLimits, Listening};
 use sockets::security::TlsListener;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -144,8 +144,11 @@ impl Dispatcher {
         shared: &MemberContext,
     ) -> Dispatcher {
         let report = reclaim::report_excess(shared.metrics().clone(), shared.overload().shortages.clone());
-        let limiter =
-            ConnectionLimiter::new(limits.clients, Some((limits.files, Box::new(open_files))), report.clone());
+        let limiter = ConnectionLimiter::new(
+            limits.clients,
+            Some((limits.files, Box::new(os::process::open_files))),
+            report.clone(),
+        );
         let clients = Pool { limiter, ledger: shared.overload().ledger.clone() };
         let limiter = ConnectionLimiter::new(limits.metrics, None, report);
         let metrics = Pool { limiter, ledger: Ledger::new(Some(METRICS_BUDGET_BYTES)) };

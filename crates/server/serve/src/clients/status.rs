@@ -142,7 +142,7 @@ impl MemberStatus {
         let audit_log = self.activity.audit_log.as_ref();
         let (watching, holdings) = (handle.hubs().stats(), handle.overload().holdings());
         let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
-        let anonymous_bytes = telemetry::metrics::anonymous_bytes().unwrap_or_default();
+        let anonymous_bytes = os::usage::anonymous_bytes().unwrap_or_default() as usize;
         let services = self.doctor.services.borrow().clone();
         let data = self.doctor.integrity.facts();
         Scrape {

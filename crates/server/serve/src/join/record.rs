@@ -9,7 +9,6 @@ use member::context::MemberContext;
 use member::startup::options::{has_log, member_dir};
 use proto::etcdserverpb::Metadata;
 use runtime::files::sync_parent;
-use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
@@ -159,5 +158,5 @@ fn free_preallocated_space(path: &Path) -> io::Result<()> {
         }
         used = offset;
     }
-    Ok(fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, used, size - used)?)
+    os::file::punch_hole(&file, used, size - used)
 }

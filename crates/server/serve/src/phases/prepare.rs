@@ -50,7 +50,7 @@ impl Prepared {
         let security = Security::open(config, !options::has_log(config))?;
         let join = Join::open(config)?.map(Arc::new);
         let listeners = Listeners::bind(config, &security)?;
-        let memory = memory_budget::process_bytes();
+        let memory = os::memory::limit_bytes();
         let connections_max = memory_budget::connections_max(memory, config.overload.response_memory.bytes(memory));
         let limits = ConnectionLimits::measure().map_err(ConfigError::FileLimit)?.at_most(connections_max);
         let (services, limits) = Services::open(config, limits).map_err(ConfigError::Services)?;

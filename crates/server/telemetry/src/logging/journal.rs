@@ -24,7 +24,7 @@ impl Journal {
     pub fn write(&self, record: &Record) -> io::Result<()> {
         let text = &record.text;
         match self.0.send(&entry(record, text)) {
-            Err(e) if e.raw_os_error() == Some(libc::EMSGSIZE) => {
+            Err(e) if e.raw_os_error() == Some(os::errno::EMSGSIZE) => {
                 let end = (0..=CUT_BYTES.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
                 self.0.send(&entry(record, &text[..end.unwrap_or(0)])).map(|_| ())
             }

@@ -59,7 +59,6 @@ pub(crate) struct Line<'a> {
 }
 
 /// Initializes the logger of the process and installs the `tracing` subscriber. Only the first call has an effect.
-#[expect(unsafe_code, reason = "the standard library has no handlers for the end of the process")]
 pub fn init(sinks: Sinks, level: LogLevel, format: LogFormat) {
     extern "C" fn flush_at_exit() {
         flush();
@@ -74,8 +73,7 @@ pub fn init(sinks: Sinks, level: LogLevel, format: LogFormat) {
     if LOGGER.set(Logger { outputs, order: Mutex::default(), format, sampler: sampler::Sampler::new() }).is_ok() {
         LEVEL.store(level as u8, Ordering::Relaxed);
         bridge::install();
-        // SAFETY: the handler does not unwind, and uses only a static that is never dropped.
-        unsafe { libc::atexit(flush_at_exit) };
+        os::process::at_exit(flush_at_exit);
     }
 }
 

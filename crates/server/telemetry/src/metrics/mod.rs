@@ -39,7 +39,6 @@ pub use handles::Handles;
 pub use labelled::{ClientRequests, Direction, HealthChecks, Op, Outcomes, StreamApi, StreamFailures};
 pub use peers::{PeerObserver, Peers};
 pub use prefixes::{PrefixMetrics, PrefixSeries, QuotaSeries};
-pub use process::anonymous_bytes;
 pub use proxy::proxy_page;
 pub use runtime::{PageRequests, Runtimes};
 pub use scrape::{MemberAlarm, Scrape};

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use raft::Status;
-use rustix::process::{Resource, getrlimit};
 use tokio::sync::oneshot;
 
 use member::handle::MemberHandle;
@@ -19,7 +18,7 @@ pub async fn body(handle: &MemberHandle, args: &[String]) -> String {
     let status = tokio::time::timeout(RAFT_STATUS_TIMEOUT, status).await.ok().and_then(Result::ok);
     let rows = [
         ("cmdline", serde_json::json!(args).to_string()),
-        ("file_descriptor_limit", getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).to_string()),
+        ("file_descriptor_limit", os::process::open_files_limit().to_string()),
         ("raft.status", status.as_ref().map_or_else(|| "null".to_owned(), raft_status)),
     ];
     let rows: Vec<String> = rows.iter().map(|(name, value)| format!("\"{name}\": {value}")).collect();

@@ -108,8 +108,7 @@ fn has_content(path: &Path) -> bool {
 
 /// Whether a path is written as it is. The name of a descriptor may lead to a file that others write too.
 fn is_stream(path: &Path) -> bool {
-    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"].iter().any(|name| path.starts_with(name))
-        || path.exists() && !path.is_file() && !path.is_dir()
+    os::file_system::names_descriptor(path) || path.exists() && !path.is_file() && !path.is_dir()
 }
 
 fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {

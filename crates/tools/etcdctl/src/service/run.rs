@@ -12,11 +12,11 @@ use cli::{Command, Invocation};
 use client::concurrency::Session;
 use client::methods;
 use ctl_common::signals::{clean_up, listen, start_error};
+use os::signal::Signal;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
 use registry::Instance;
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Child;
 use tokio::signal::unix::SignalKind;
 
@@ -186,8 +186,7 @@ fn forward_signals(child: &Child) -> Result<impl Future<Output = ()> + use<>, Ex
 }
 
 fn send(pid: Option<u32>, signal: Option<Signal>) -> Result<(), Exit> {
-    let pid = pid.and_then(|id| Pid::from_raw(id as i32));
-    pid.zip(signal).map_or(Ok(()), |(pid, signal)| kill_process(pid, signal).map_err(Exit::error))
+    pid.zip(signal).map_or(Ok(()), |(pid, signal)| os::signal::send(pid, signal).map_err(Exit::error))
 }
 
 /// As a shell reports it.

@@ -5,7 +5,8 @@ use std::pin::pin;
 use cli::exit::Exit;
 use cli::print;
 use ctl_common::signals::Signals;
-use ctl_common::terminal::{END_OF_INPUT, INTERRUPT, RawMode};
+use ctl_common::terminal::{END_OF_INPUT, INTERRUPT};
+use os::terminal::RawMode;
 use tokio::io::AsyncReadExt;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -43,8 +44,7 @@ pub async fn run(members: &Members<'_>, mut reports: Vec<Report>, options: Optio
 
 /// Columns and rows.
 fn size() -> (usize, usize) {
-    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok().filter(|size| size.ws_col > 0 && size.ws_row > 0);
-    size.map_or(SIZE_DEFAULT, |size| (size.ws_col.into(), size.ws_row.into()))
+    os::terminal::size().unwrap_or(SIZE_DEFAULT)
 }
 
 /// Overwrites line by line instead of clearing the screen, which would flicker.

@@ -1,9 +1,9 @@
-//! The memory limit of this process, of which a budget is a part.
+//! The memory limit of this process.
 
 use std::path::{Path, PathBuf};
 
 /// The memory that this process may use: the lowest limit of its cgroups, or the machine's memory if that is less.
-pub fn process_bytes() -> Option<u64> {
+pub fn limit_bytes() -> Option<u64> {
     // Files that are missing or unreadable set no limit.
     lowest_limit(|path| std::fs::read_to_string(path).ok())
 }

@@ -1,5 +1,9 @@
-//! Checks the direction of dependencies. Cargo already refuses cycles; this adds that a crate uses only those listed
-//! before it in `[workspace.dependencies]`, and that the pure crates reach no async runtime and no transport.
+//! Checks the layers. Cargo already refuses cycles; this adds that a crate uses only those listed before it in
+//! `[workspace.dependencies]`, that the pure crates reach no async runtime and no transport, that only one crate knows the
+//! operating system, and that ARCHITECTURE.md lists the crates as they are.
+
+mod system;
+mod table;
 
 use crate::{BoxError, cargo, root};
 use std::collections::BTreeSet;
@@ -19,6 +23,9 @@ pub fn check() -> Result<(), BoxError> {
         let direct = dependencies(name, &["--depth", "1"])?;
         let later = crates[index + 1..].iter().filter(|(other, _)| direct.contains(*other));
         wrong.extend(later.map(|(other, _)| format!("{name} uses {other}")));
+        if path.starts_with("crates/") && *name != system::CRATE {
+            wrong.extend(system_uses(name, path, &direct)?);
+        }
         if PURE.iter().any(|folder| path.starts_with(folder)) {
             pure += 1;
             // The simulation parses real command lines. `config` does no I/O for that, but has types of crates that do.
@@ -28,14 +35,25 @@ pub fn check() -> Result<(), BoxError> {
             wrong.extend(forbidden.map(|other| format!("{name} reaches {other}")));
         }
     }
+    wrong.extend(system_uses("quorate", ".", &dependencies("quorate", &["--depth", "1"])?)?);
+    wrong.extend(table::faults(&std::fs::read_to_string(root().join("ARCHITECTURE.md"))?, &crates));
     if pure == 0 {
         return Err("Cargo.toml lists no pure crate, so nothing was checked".into());
     }
     if !wrong.is_empty() {
-        return Err(format!("dependencies run against the order of the layers:\n  {}", wrong.join("\n  ")).into());
+        return Err(format!("the rules of the layers are broken:\n  {}", wrong.join("\n  ")).into());
     }
     println!("layers: {} crates keep their order, {pure} pure crates reach no runtime", crates.len());
     Ok(())
+}
+
+/// Where a crate with these direct dependencies goes to the operating system by itself.
+fn system_uses(name: &str, path: &str, direct: &BTreeSet<String>) -> Result<Vec<String>, BoxError> {
+    let libraries = system::LIBRARIES.iter().filter(|library| direct.contains(**library));
+    let libraries = libraries.map(|library| format!("{name} uses {library}"));
+    let paths = system::kernel_paths(&root().join(path).join("src"))?;
+    let uses = libraries.chain(paths.into_iter().map(|place| format!("{place} names /proc or /sys")));
+    Ok(uses.map(|found| format!("{found}; move that into the crate `{}`", system::CRATE)).collect())
 }
 
 /// Name and folder of the crates that the root manifest lists, in its order.
