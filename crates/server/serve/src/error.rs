@@ -3,7 +3,7 @@
 use activity::audit_log::AuditError;
 use config::go_io_text;
 use datadir::boot::BootError;
-use datadir::joining::removal::{DISPUTED, UNCONFIRMED};
+use datadir::joining::procedure::JoinError;
 use discovery::{DiscoveryError, LookupError};
 use member::startup::StartError;
 use sockets::SecurityError;
@@ -83,32 +83,6 @@ pub enum ConfigError {
     ProxyIo { call: &'static str, path: PathBuf, source: io::Error },
     #[error("{path}: {source}")]
     ProxyFile { path: PathBuf, source: serde_json::Error },
-}
-
-/// Why `--join` gives up.
-#[derive(Debug, thiserror::Error)]
-pub enum JoinError {
-    /// `datadir::joining` has decided so.
-    #[error("{0}")]
-    Refused(String),
-    #[error("only root may change the members: {0}")]
-    Denied(client::Error),
-    #[error(
-        "all members are empty, but the archive has data; bring it back with `etcdutl archive restore`, or give \
-         a new cluster another --archive-to"
-    )]
-    ArchiveHasData,
-    #[error("a living member has the peer URL {}", .0.join(","))]
-    PeerUrlTaken(Vec<String>),
-    #[error(
-        "the data directory belongs to the member {name} at {}; a new member needs an empty one, and one that moves {rule}",
-        .peer_urls.join(",")
-    )]
-    Copied { name: String, peer_urls: Vec<String>, rule: &'static str },
-    #[error("{DISPUTED}")]
-    RemovalDisputed,
-    #[error("{UNCONFIRMED}")]
-    RemovalUnconfirmed,
 }
 
 /// Why a member that can't open its files does not repair itself.

@@ -7,5 +7,6 @@ pub mod join;
 mod peers;
 mod phases;
 
-pub use error::{ConfigError, JoinError, ServeError};
+pub use datadir::joining::procedure::JoinError;
+pub use error::{ConfigError, ServeError};
 pub use phases::{Ended, OpenListener, bind_all, serve, serve_with};

@@ -1,4 +1,4 @@
-//! What a member with `--join` does until it is a voter (docs/autopilot.md). The caller asks the addresses, takes the
+//! What a member with `--join` does until it is a voter (docs/autopilot.md). [`procedure`] asks the addresses, takes the
 //! [`Step`] that follows from their answers, and asks again.
 //!
 //! A member without a log never takes an ID from the list of members: an earlier disk may have voted with it. It starts
@@ -10,6 +10,7 @@
 
 pub mod addresses;
 mod founding;
+pub mod procedure;
 pub mod removal;
 pub mod strangers;
 #[cfg(test)]

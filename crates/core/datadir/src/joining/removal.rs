@@ -9,11 +9,11 @@ use state::members::Membership;
 use super::Survey;
 
 /// What the operator must do after [`Verdict::Disputed`].
-pub const DISPUTED: &str = "a member says that this one was removed, but too few of the voters that it knows stand behind that; \
+pub(super) const DISPUTED: &str = "a member says that this one was removed, but too few of the voters that it knows stand behind that; \
     probably that member was started with --force-new-cluster, and lacks writes that this member has. So the data stays where it is. To go on with \
     this data, stop that member, and start this one again. To give it up, move this data directory away";
 /// The same if the verdict stays [`Verdict::Unknown`].
-pub const UNCONFIRMED: &str = "a member says that this one was removed, but no address of --join leads to a majority that \
+pub(super) const UNCONFIRMED: &str = "a member says that this one was removed, but no address of --join leads to a majority that \
     confirms it. So the data stays where it is. Correct --join, or move this data directory away to join as a new member";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -31,6 +31,11 @@ pub struct Member {
 }
 
 impl Member {
+    pub fn from_proto(member: &pb::Member) -> Member {
+        let pb::Member { id, name, peer_urls, client_urls, is_learner } = member.clone();
+        Member { id, name, peer_urls, client_urls, is_learner }
+    }
+
     /// The wire format.
     pub fn to_proto(&self) -> pb::Member {
         pb::Member {

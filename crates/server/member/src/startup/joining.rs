@@ -32,7 +32,7 @@ pub async fn consult_members(
     for url in options.remote_peer_urls() {
         match peer_client.members(&url, NEW_CLUSTER_TIMEOUT).await {
             Ok(answer) => {
-                let members: Vec<_> = answer.members.iter().map(from_proto).collect();
+                let members: Vec<_> = answer.members.iter().map(state::members::Member::from_proto).collect();
                 new_cluster.check_not_bootstrapped(answer.cluster, &members)?;
             }
             // Most often it has not started yet.
@@ -96,7 +96,7 @@ async fn find_cluster(
         };
         let mut existing = ExistingCluster {
             cluster_id: found.cluster,
-            members: found.members.iter().map(from_proto).collect(),
+            members: found.members.iter().map(state::members::Member::from_proto).collect(),
             ..ExistingCluster::default()
         };
         resolve(options, &mut existing, resolver).await;
@@ -125,16 +125,6 @@ async fn resolve(options: &BootOptions, existing: &mut ExistingCluster, resolver
     let resolved = resolve_urls(resolver, different).await;
     existing.resolved = resolved.urls;
     existing.resolve_error = resolved.error.map(|error| error.to_string());
-}
-
-pub fn from_proto(member: &proto::etcdserverpb::Member) -> state::members::Member {
-    state::members::Member {
-        id: member.id,
-        name: member.name.clone(),
-        peer_urls: member.peer_urls.clone(),
-        client_urls: member.client_urls.clone(),
-        is_learner: member.is_learner,
-    }
 }
 
 #[cfg(test)]

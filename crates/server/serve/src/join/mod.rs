@@ -1,6 +1,6 @@
-//! Implements `--join`: the requests and files behind the steps of `datadir::joining`.
+//! Implements `--join`: the requests and files behind the procedures of `datadir::joining`.
 //!
-//! - `entry` runs before a member without a log starts, and `follow_up` runs while it serves.
+//! - `host` has what all procedures need, `entry` what a member without a log adds, and `follow_up` what a running one adds.
 //! - `survey` asks what runs at the addresses, `waiting` answers such questions, and `calls` records which members call
 //!   the peer URLs in the meantime.
 //! - `other_clusters` keeps checking which cluster the addresses belong to.
@@ -12,6 +12,7 @@ pub(crate) mod calls;
 mod entry;
 mod follow_up;
 pub(crate) mod forcing;
+mod host;
 pub(crate) mod other_clusters;
 pub(crate) mod password;
 pub(crate) mod record;
@@ -21,21 +22,18 @@ pub(crate) mod setup;
 mod survey;
 pub(crate) mod waiting;
 
-use crate::{ConfigError, JoinError, ServeError};
+use crate::{ConfigError, ServeError};
 use config::Config;
 use datadir::boot::BootedMember;
 use datadir::joining::Joiner;
+use datadir::joining::procedure;
 use futures_util::future::join_all;
+use nonpoison::Mutex;
 use peer::{Dialing, PeerClient, ReportRequest};
-use proto::etcdserverpb::Member;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use telemetry::logging;
 
-/// The time between two attempts.
-const PAUSE: Duration = Duration::from_millis(500);
-/// After a change that the cluster has refused, it doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// The log repeats an unchanged reason after this time.
 const REPEAT_AFTER: Duration = Duration::from_secs(30);
 
@@ -43,6 +41,8 @@ pub(crate) struct Join {
     config: Config,
     joiner: Joiner,
     tls: tls::Settings,
+    began: Instant,
+    wait_log: Mutex<WaitLog>,
 }
 
 impl Join {
@@ -56,44 +56,20 @@ impl Join {
         let tls = sockets::security::for_joining(config).map_err(ConfigError::JoinTls)?;
         record::finish_setting_aside(config)?;
         let joiner = config::member_options::joiner(config);
-        Ok(Some(Join { config: config.clone(), joiner, tls }))
+        Ok(Some(Join { config: config.clone(), joiner, tls, began: Instant::now(), wait_log: Mutex::default() }))
     }
 
-    /// Refuses to start a clone of a member. A cloned machine would use the original's ID, and vote a second time. A
-    /// new name or address alone does not prove a clone, unless the original still answers at the old address.
+    /// Refuses to start a clone of a member.
     pub fn refuse_copy(&self, booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
-        let Some(own) = booted.listed_member()?.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
-            return Ok(());
-        };
-        let is_renamed = !own.name.is_empty() && own.name != self.joiner.name;
-        let rule = if is_renamed {
-            "must keep its name"
-        } else if self.still_answers(&own, dialing)? {
-            "must first be stopped there"
-        } else {
-            return Ok(());
-        };
-        Err(JoinError::Copied { name: own.name, peer_urls: own.peer_urls, rule }.into())
-    }
-
-    /// This process does not listen yet, so an answer comes from another one.
-    fn still_answers(&self, own: &Member, dialing: &Dialing) -> Result<bool, ServeError> {
-        let reports = runtime::block_on(async {
+        let Some(own) = booted.listed_member()? else { return Ok(()) };
+        let ids_at = async |urls: &[String]| {
             let peers = PeerClient::new(dialing.clone());
-            join_all(own.peer_urls.iter().map(|url| peers.report(url, ReportRequest::Plain, self.answer_timeout())))
-                .await
-        })?;
-        Ok(reports.into_iter().flatten().flatten().any(|report| report.id == own.id))
+            let reports =
+                join_all(urls.iter().map(|url| peers.report(url, ReportRequest::Plain, self.answer_timeout())));
+            reports.await.into_iter().flatten().flatten().map(|report| report.id).collect()
+        };
+        Ok(runtime::block_on(procedure::refuse_copy(self, own.to_proto(), ids_at))??)
     }
-
-    fn has_moved(&self, own: &Member) -> bool {
-        own.peer_urls.iter().all(|url| discovery::find_url(&self.joiner.peer_urls, url).is_none())
-    }
-}
-
-/// The time before the next attempt, after `failures` consecutive changes have failed.
-fn pause_after(failures: u32) -> Duration {
-    PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(PAUSE_MAX)
 }
 
 /// Read for each use, so that the password can change while the member runs.

@@ -1,15 +1,11 @@
 //! Confirms a removal with the cluster before the member discards its data (`datadir::joining::removal`).
 
-use super::{Join, PAUSE, record};
+use super::{Join, record};
 use crate::{Ended, JoinError, ServeError};
-use datadir::joining::removal::{Verdict, judge};
+use datadir::joining::procedure::await_verdict;
+use datadir::joining::removal::Verdict;
 use member::context::MemberContext;
 use runtime::exit::Signals;
-use state::members::Membership;
-use std::time::{Duration, Instant};
-
-/// Long enough for an election, or a restart.
-const VERDICT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Join {
     /// For a member that has stopped as removed. Fails if its data must stay where it is.
@@ -21,29 +17,19 @@ impl Join {
         if record::is_removal_disputed(&self.config) {
             return Err(JoinError::RemovalDisputed.into());
         }
+        let verdict = await_verdict(self, member.member_id(), member.cluster_id(), &own);
         runtime::block_on(async {
             tokio::select! {
-                confirmed = self.await_verdict(member, &own) => confirmed.map(|()| Ended::Removed),
+                verdict = verdict => match verdict {
+                    Verdict::Confirmed => Ok(Ended::Removed),
+                    Verdict::Disputed => {
+                        record::note_disputed_removal(&self.config, member)?;
+                        Err(JoinError::RemovalDisputed.into())
+                    }
+                    Verdict::Unknown => Err(JoinError::RemovalUnconfirmed.into()),
+                },
                 signal = signals.caught() => Ok(Ended::By(signal)),
             }
         })?
-    }
-
-    async fn await_verdict(&self, member: &MemberContext, own: &Membership) -> Result<(), ServeError> {
-        let began = Instant::now();
-        loop {
-            let found = self.survey(&self.config.automation.join_urls, 0).await;
-            match judge(member.member_id(), member.cluster_id(), own, &found.survey) {
-                Verdict::Confirmed => return Ok(()),
-                Verdict::Disputed => {
-                    record::note_disputed_removal(&self.config, member)?;
-                    return Err(JoinError::RemovalDisputed.into());
-                }
-                Verdict::Unknown if began.elapsed() >= VERDICT_TIMEOUT => {
-                    return Err(JoinError::RemovalUnconfirmed.into());
-                }
-                Verdict::Unknown => tokio::time::sleep(PAUSE).await,
-            }
-        }
     }
 }

@@ -3,6 +3,7 @@
 
 use super::WaitLog;
 use autopilot_driver::AutopilotDriver;
+use datadir::joining::procedure::PAUSE;
 use grpc::auth::AuthService;
 use member::handle::MemberHandle;
 use proto::etcdserverpb::*;
@@ -23,7 +24,7 @@ const FOLLOWER_WAIT_TURNS: u32 = 4;
 pub async fn store_settings(handle: MemberHandle, autopilot: Arc<AutopilotDriver>) {
     let mut due_turns = 0;
     loop {
-        tokio::time::sleep(super::PAUSE).await;
+        tokio::time::sleep(PAUSE).await;
         due_turns = if autopilot.settings_repair().is_some() { due_turns + 1 } else { 0 };
         let is_leader = handle.status().get().leader == handle.member_id();
         let stands_in = due_turns > FOLLOWER_WAIT_TURNS && autopilot.has_settings_record();
@@ -68,7 +69,7 @@ pub async fn enable_auth(handle: MemberHandle, password_file: PathBuf) {
     let mut log = WaitLog::default();
     let mut due_turns = 0;
     loop {
-        tokio::time::sleep(super::PAUSE).await;
+        tokio::time::sleep(PAUSE).await;
         let status = handle.status();
         let is_due = status.has_leader() && !status.is_learner() && !handle.view().auth().is_enabled();
         due_turns = if is_due { due_turns + 1 } else { 0 };

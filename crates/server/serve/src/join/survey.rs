@@ -1,16 +1,16 @@
 //! Asks each address of some client URLs what runs there.
 
+use super::host::{call_error, is_denial};
 use super::waiting::OFFER_PATH;
 use super::{Join, read_password};
 use crate::ConfigError;
-use autopilot::stored::{self, SettingKeys};
 use client::{Client, Credentials, methods};
 use config::Url;
-use datadir::joining::{Answer, ClusterView, Survey};
+use datadir::joining::Answer;
+use datadir::joining::procedure::{Asked, CallError, MemberCalls, ask_member};
 use futures_util::future::join_all;
-use proto::errors::ClientError;
-use proto::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest, StatusResponse};
-use proto::quoratepb::AutopilotStatusRequest;
+use proto::etcdserverpb::{Member, MemberListRequest, RangeRequest, RangeResponse, StatusRequest};
+use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -50,37 +50,12 @@ impl Target {
     }
 }
 
-struct Asked {
-    address: String,
-    ip: Option<IpAddr>,
-    answer: Answer,
-    client: Option<Client>,
-}
-
-/// A survey, and the client of each address that a member has answered at.
-pub(super) struct Found {
-    pub survey: Survey,
-    clients: Vec<Option<Client>>,
-}
-
-impl Found {
-    /// [`Survey::cluster`], with the cluster's ID and a client of the member that has answered.
-    pub fn cluster(&self) -> Option<(u64, &ClusterView, &Client)> {
-        let (position, view) = self.survey.cluster()?;
-        let (_, Answer::Member { cluster_id, .. }) = self.survey.answers[position] else { return None };
-        Some((cluster_id, view, self.clients[position].as_ref()?))
-    }
-}
+/// What was asked at one IP address, or without one.
+type AskedAt = (Option<IpAddr>, Asked<Client>);
 
 impl Join {
-    /// `turn` rotates the addresses, so that a member which refuses a change is not asked for ever.
-    pub(super) async fn survey(&self, urls: &[Url], turn: usize) -> Found {
-        let mut asked: Vec<Asked> =
-            join_all(urls.iter().map(|url| self.ask_url(url))).await.into_iter().flatten().collect();
-        let first = turn.checked_rem(asked.len()).unwrap_or(0);
-        asked.rotate_left(first);
-        let (answers, clients) = asked.into_iter().map(|asked| ((asked.address, asked.answer), asked.client)).unzip();
-        Found { survey: Survey { answers, ..Survey::default() }, clients }
+    pub(super) async fn ask_urls(&self, urls: &[Url]) -> Vec<Asked<Client>> {
+        join_all(urls.iter().map(|url| self.ask_url(url))).await.into_iter().flatten().collect()
     }
 
     /// For an answer that needs no other member.
@@ -130,28 +105,27 @@ impl Join {
         Ok(Client::new(config)?)
     }
 
-    async fn ask_url(&self, url: &Url) -> Vec<Asked> {
+    async fn ask_url(&self, url: &Url) -> Vec<Asked<Client>> {
         let targets = match self.targets(url).await {
             Ok(targets) => targets,
             Err(why) => {
                 return vec![Asked {
                     address: url.to_string(),
-                    ip: None,
                     answer: Answer::Nothing(why.to_string()),
-                    client: None,
+                    connection: None,
                 }];
             }
         };
-        let mut asked = join_all(targets.into_iter().map(|target| self.ask(target))).await;
+        let mut asked = join_all(targets.into_iter().map(|target| self.ask_target(target))).await;
         let second_addresses: Vec<IpAddr> = asked.iter().filter_map(|one| second_address(one, &asked)).collect();
-        asked.retain(|one| one.ip.is_none_or(|ip| !second_addresses.contains(&ip)));
-        asked
+        asked.retain(|(ip, _)| ip.is_none_or(|ip| !second_addresses.contains(&ip)));
+        asked.into_iter().map(|(_, asked)| asked).collect()
     }
 
-    async fn ask(&self, target: Target) -> Asked {
-        let (answer, client) =
+    async fn ask_target(&self, target: Target) -> AskedAt {
+        let (answer, connection) =
             self.answer_of(&target).await.unwrap_or_else(|why| (Answer::Nothing(why.to_string()), None));
-        Asked { address: target.address, ip: target.ip, answer, client }
+        (target.ip, Asked { address: target.address, answer, connection })
     }
 
     async fn answer_of(&self, target: &Target) -> Result<(Answer, Option<Client>), AskError> {
@@ -168,8 +142,9 @@ impl Join {
             Ok(_) | Err(_) => {}
         }
         let client = self.client_of(target)?;
-        match ask_member(&self.timed(&client)).await {
-            Ok(answer) => Ok((self.with_own_url_spelling(answer), Some(client))),
+        let timed = Calls(self.timed(&client));
+        match timed.0.call(&methods::STATUS, StatusRequest {}).await {
+            Ok(status) => Ok((self.with_own_url_spelling(ask_member(&timed, status).await), Some(client))),
             Err(error) if is_denial(&error) => Ok((Answer::Denied(error.to_string()), None)),
             Err(client::Error::DeadlineExceeded { cause: Some(cause) }) => Err(AskError::NotGrpc(cause)),
             Err(error) => Err(error.into()),
@@ -191,9 +166,9 @@ impl Join {
 
 /// A silent address, if it is known to belong to a machine that has answered in the other address family. Members often
 /// listen on one family only. Any other silent address may be a member with data.
-fn second_address(silent: &Asked, all: &[Asked]) -> Option<IpAddr> {
-    let ip = silent.ip.filter(|_| matches!(silent.answer, Answer::Nothing(_)))?;
-    let is_same_machine = |other: &Asked| match (other.ip, &other.answer) {
+fn second_address((ip, silent): &AskedAt, all: &[AskedAt]) -> Option<IpAddr> {
+    let ip = ip.filter(|_| matches!(silent.answer, Answer::Nothing(_)))?;
+    let is_same_machine = |(other_ip, other): &AskedAt| match (other_ip, &other.answer) {
         (Some(other_ip), Answer::Empty(offer)) if other_ip.is_ipv6() != ip.is_ipv6() => {
             offer.own_addresses.contains(&ip) || (ip.is_loopback() && other_ip.is_loopback())
         }
@@ -202,54 +177,20 @@ fn second_address(silent: &Asked, all: &[Asked]) -> Option<IpAddr> {
     all.iter().any(is_same_machine).then_some(ip)
 }
 
-async fn ask_member(client: &Client) -> Result<Answer, client::Error> {
-    let status = client.call(&methods::STATUS, StatusRequest {}).await?;
-    let read = match read_cluster(client, &status).await {
-        Err(NoView::Call(error)) if is_denial(&error) => return Err(error),
-        read => read.map_err(|why| why.to_string()),
-    };
-    let header = status.header.unwrap_or_default();
-    Ok(Answer::Member { cluster_id: header.cluster_id, member_id: header.member_id, read })
-}
+struct Calls(Client);
 
-/// Why a member gives no view of its cluster.
-#[derive(Debug, thiserror::Error)]
-enum NoView {
-    #[error("it has no leader")]
-    NoLeader,
-    #[error("it is a learner")]
-    Learner,
-    #[error("it is a proxy, which hides the members")]
-    Proxy,
-    #[error("{0}")]
-    Settings(String),
-    #[error(transparent)]
-    Call(#[from] client::Error),
-}
+impl MemberCalls for Calls {
+    async fn range(&self, key: &'static [u8], end: &'static [u8]) -> Result<RangeResponse, CallError> {
+        let range = RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() };
+        self.0.call(&methods::RANGE, range).await.map_err(call_error)
+    }
 
-/// The range comes first, because it makes the list linearizable also in etcd 3.4.
-async fn read_cluster(client: &Client, status: &StatusResponse) -> Result<ClusterView, NoView> {
-    let leader = status.leader;
-    if leader == 0 {
-        return Err(NoView::NoLeader);
+    async fn members(&self) -> Result<Vec<Member>, CallError> {
+        let list = self.0.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await;
+        Ok(list.map_err(call_error)?.members)
     }
-    if status.is_learner {
-        return Err(NoView::Learner);
-    }
-    let range = RangeRequest { key: stored::PREFIX.into(), range_end: stored::PREFIX_END.into(), ..Default::default() };
-    let keys = client.call(&methods::RANGE, range).await?;
-    let header = keys.header.unwrap_or_default();
-    let resolved = SettingKeys::of_range(header.cluster_id, header.revision, &keys.kvs).resolve(None);
-    let members = client.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await?.members;
-    if members.is_empty() || members.iter().any(|member| member.peer_urls.is_empty()) {
-        return Err(NoView::Proxy);
-    }
-    // Members of etcd have no such call.
-    let status = client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default();
-    Ok(ClusterView::new(members, resolved.map_err(NoView::Settings)?.stored, leader, &status))
-}
 
-pub(super) fn is_denial(error: &client::Error) -> bool {
-    use ClientError::{AuthFailed, PermissionDenied, UserEmpty, UserNotFound};
-    matches!(error.known(), Some(AuthFailed | PermissionDenied | UserEmpty | UserNotFound))
+    async fn autopilot_status(&self) -> Result<AutopilotStatusResponse, CallError> {
+        self.0.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.map_err(call_error)
+    }
 }

@@ -7,7 +7,6 @@
 use config::Config;
 use datadir::boot::{BootError, NewCluster};
 use member::context::MemberContext;
-use member::startup::joining::from_proto;
 use peer::PeerClient;
 
 /// The term of the entries that a first start writes itself. Each leader has a later one.
@@ -32,7 +31,7 @@ pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> Bo
         let others = own.members.iter().filter(|other| other.id != member_id && applies(config, member));
         for url in others.flat_map(|other| &other.peer_urls) {
             let Ok(answer) = peers.members(url, config.election_timeout).await else { continue };
-            let listed: Vec<_> = answer.members.iter().map(from_proto).collect();
+            let listed: Vec<_> = answer.members.iter().map(state::members::Member::from_proto).collect();
             match own.check_not_bootstrapped(answer.cluster, &listed) {
                 Err(refusal @ BootError::AddedToExisting { .. }) => return refusal,
                 Err(refusal @ BootError::ExpectedByOtherCluster { .. }) if is_empty => return refusal,

@@ -2,9 +2,10 @@
 //!
 //! The rest of this crate has one cluster, with one disk for each member. Here a machine has an address and a directory,
 //! and any number of clusters may come of that. A process parses a real command line, and runs the real `node`, with the
-//! real decisions of `datadir::joining` and `autopilot`. `server`, `join`, `autopilot_driver` and `transport` stand for the server's
-//! code that waits for sockets, so a change of the requests there needs the same change here.
+//! real procedures of `datadir::joining` and the real decisions of `autopilot`. `server`, `autopilot_driver` and `transport` stand for
+//! the server's code that waits for sockets, so a change of the requests there needs the same change here.
 
+mod answers;
 mod autopilot_driver;
 mod backend;
 mod clients;

@@ -1,21 +1,21 @@
-//! What a process does once its member has stopped as removed, as in the server's `join/removal.rs`.
+//! What a process does once its member has stopped as removed.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use autopilot::stored;
 use datadir::boot::BootedMember;
 use datadir::joining::Record;
-use datadir::joining::removal::{DISPUTED, UNCONFIRMED, Verdict, judge};
+use datadir::joining::procedure::{JoinError, await_verdict};
+use datadir::joining::removal::Verdict;
 use operator::Observation;
 use state::members::Membership;
 
+use super::join::Joining;
 use super::member::Member;
 use super::tasks::Tasks;
 use super::world::{Directory, Pid, Work, World};
-
-const PAUSE: Duration = Duration::from_millis(500);
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a member knew when it stopped.
 pub struct Reported {
@@ -77,26 +77,25 @@ impl World {
 
 impl Tasks {
     pub async fn confirm_removal(self, pid: Pid, reported: Reported) {
-        let began = self.now();
-        while !self.world().directory(pid.machine).is_removal_disputed {
-            let was_forced_out = self.world().is_word_of_forced_member(&reported);
-            let survey = self.survey_listed(pid).await;
-            match judge(reported.id, reported.cluster_id, &reported.members, &survey) {
-                Verdict::Confirmed => {
-                    let is_forced_out = was_forced_out && self.world().is_word_of_forced_member(&reported);
-                    assert!(!is_forced_out, "it sets its data aside on the word of a lone forced member");
-                    return self.world().leave_cluster(pid);
-                }
-                Verdict::Disputed => {
-                    self.world().count("removal disputed");
-                    self.world().directory(pid.machine).is_removal_disputed = true;
-                }
-                Verdict::Unknown if self.now() >= began + CONFIRMATION_TIMEOUT => {
-                    return self.world().fail(pid, UNCONFIRMED.to_owned());
-                }
-                Verdict::Unknown => self.sleep(PAUSE).await,
-            }
+        if self.world().directory(pid.machine).is_removal_disputed {
+            return self.world().fail(pid, JoinError::RemovalDisputed.to_string());
         }
-        self.world().fail(pid, DISPUTED.to_owned());
+        let was_forced_out = Cell::new(false);
+        let look = || was_forced_out.set(self.world().is_word_of_forced_member(&reported));
+        let mut joining = Joining::new(&self, pid);
+        joining.before_survey = &look;
+        match await_verdict(&joining, reported.id, reported.cluster_id, &reported.members).await {
+            Verdict::Confirmed => {
+                let is_forced_out = was_forced_out.get() && self.world().is_word_of_forced_member(&reported);
+                assert!(!is_forced_out, "it sets its data aside on the word of a lone forced member");
+                self.world().leave_cluster(pid);
+            }
+            Verdict::Disputed => {
+                self.world().count("removal disputed");
+                self.world().directory(pid.machine).is_removal_disputed = true;
+                self.world().fail(pid, JoinError::RemovalDisputed.to_string());
+            }
+            Verdict::Unknown => self.world().fail(pid, JoinError::RemovalUnconfirmed.to_string()),
+        }
     }
 }

@@ -40,7 +40,7 @@ impl Tasks {
     async fn serve(&self, pid: Pid, config: Rc<Config>) -> Response<()> {
         let joins = !config.automation.join_urls.is_empty();
         let has_log = self.world().directory(pid.machine).has_log();
-        let first_start = if joins && !has_log { Some(self.enter(pid, &config).await?) } else { None };
+        let first_start = if joins && !has_log { Some(self.enter(pid).await?) } else { None };
         let booted = match self.boot(pid, &config, first_start) {
             Ok(booted) => booted,
             Err(BootError::Removed) => {
@@ -50,7 +50,7 @@ impl Tasks {
             Err(error) => return Err(error.to_string()),
         };
         if joins {
-            refuse_copy(&config, &booted)?;
+            self.refuse_copy(pid, &booted).await?;
         }
         self.world().directory(pid.machine).record = Record::default();
         // The real server first listens for calls of a working majority. This one behaves as if it had heard none.
@@ -101,14 +101,4 @@ impl Tasks {
             self.world().dial_peers(pid);
         }
     }
-}
-
-fn refuse_copy(config: &Config, booted: &BootedMember) -> Response<()> {
-    let joiner = member_options::joiner(config);
-    let Some(own) = booted.listed_member().expect("a readable database") else { return Ok(()) };
-    let has_other_name = !own.name.is_empty() && own.name != joiner.name;
-    if has_other_name && own.peer_urls != joiner.peer_urls {
-        return Err(format!("the data directory belongs to the member {}; a new member needs an empty one", own.name));
-    }
-    Ok(())
 }
