@@ -19,10 +19,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.arguments && 360 || 180 }}
     # The suites need Debian and root, and they make namespaces and mounts. With cgroups v2, a container's own cgroup can't have children
-    # with memory limits, so it must see those of the host.
+    # with memory limits, so it must see those of the host. The suites keep their files in /run/memory (tests/environment).
     container:
       image: rust:1.100.1-bookworm
-      options: --privileged --cgroupns=host --init --shm-size 6g
+      options: --privileged --cgroupns=host --init --shm-size 1g --tmpfs /run/memory:exec,size=6g
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
