@@ -42,7 +42,7 @@ async fn start(name: &str, flags: &[&str]) -> Single {
 
 impl Browser {
     fn new(url: &str) -> Browser {
-        Browser { url: Url::parse(url).expect("a URL"), token: None, tls: None }
+        Browser { url: usertext::parse_url(url).expect("a URL"), token: None, tls: None }
     }
 
     fn with_token(&self, token: Option<String>) -> Browser {

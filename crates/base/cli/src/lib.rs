@@ -172,7 +172,7 @@ macro_rules! errln {
 pub fn read_password_file(flag: &str, path: &std::path::Path) -> Result<String, String> {
     let failed = |why: &str| format!("--{flag} {}: {why}", path.display());
     let bytes = std::fs::read(path).map_err(|error| failed(&io_error_reason(&error)))?;
-    match gotext::decode_text(bytes).map_err(|why| failed(&why))?.trim_end_matches(['\r', '\n']) {
+    match usertext::decode_text(bytes).map_err(|why| failed(&why))?.trim_end_matches(['\r', '\n']) {
         "" => Err(failed("the file is empty")),
         password if password.contains('\n') => Err(failed("the file has several lines")),
         password => Ok(password.to_owned()),

@@ -26,7 +26,7 @@ pub fn check_process(prefix: &str) -> Result<(), String> {
         let name = name.to_string_lossy();
         if let Some(flag) = name.strip_prefix(prefix) {
             let flag = flag.to_ascii_lowercase().replace('_', "-");
-            check_setting(&name, &flag, gotext::trim_env_value(&value.to_string_lossy()))?;
+            check_setting(&name, &flag, usertext::trim_env_value(&value.to_string_lossy()))?;
         }
     }
     Ok(())

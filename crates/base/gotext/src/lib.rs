@@ -5,8 +5,6 @@
 //! depends only on `jiff`, for the calendar.
 
 mod duration;
-mod encoding;
-mod endpoint;
 mod io;
 mod json;
 mod number;
@@ -17,13 +15,11 @@ mod time;
 mod url;
 
 pub use duration::{format_duration, parse_duration};
-pub use encoding::{BYTE_ORDER_MARK, decode_text, is_utf16};
-pub use endpoint::{skip_invalid_endpoints, split_endpoints};
 pub use io::io_error_text;
 pub use json::{is_unsafe_in_html, is_unsafe_in_script, push_json_string};
 pub use number::{NumberError, parse_bool, parse_int, parse_uint};
 pub use path::clean_path;
-pub use quote::{is_printable, quote, quote_bytes, trim_env_value, unquote_prefix};
+pub use quote::{is_printable, quote, quote_bytes, unquote_prefix};
 pub use size::human_bytes;
 pub use time::{ParseTimeError, UnixNanos, ZERO_TIME, format_date_time, format_time, format_unix_seconds, parse_time};
-pub use url::{NamedUrls, Url, join_named_urls, join_urls, parse_named_urls, split_host_port, strip_port};
+pub use url::{Url, split_host_port, split_url, strip_port};

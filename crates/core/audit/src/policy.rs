@@ -140,7 +140,7 @@ impl Default for Policy {
 impl Policy {
     /// Parses YAML or JSON. Without `rules`, the default ones apply.
     pub fn parse(file: Vec<u8>) -> Result<Policy, String> {
-        let text = gotext::decode_text(file)?;
+        let text = usertext::decode_text(file)?;
         let file: Option<File> = yamltext::from_str(&text).map_err(|error| error.to_string())?;
         let File { on_failure, max_wait, rules } = file.ok_or("the file is empty")?;
         let wait_max = max_wait.map_or(Ok(WAIT_DEFAULT), |text| {

@@ -24,7 +24,7 @@ const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let failed = |why: String| format!("cannot read {}: {why}", path.display());
-    gotext::decode_text(std::fs::read(path).map_err(|error| failed(gotext::io_error_text(&error)))?)
+    usertext::decode_text(std::fs::read(path).map_err(|error| failed(gotext::io_error_text(&error)))?)
         .map_err(|why| failed(why.to_string()))
 }
 

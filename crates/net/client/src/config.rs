@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gotext::Url;
 use tonic::Code;
 
 use crate::error::Error;
@@ -118,7 +117,7 @@ pub(crate) struct Target {
 
 /// Parses an endpoint. `by_default` says whether endpoints without a scheme use TLS.
 pub(crate) fn target(endpoint: &str, by_default: bool) -> Result<Target, Error> {
-    let url = Url::endpoint(endpoint, by_default).map_err(Error::BadEndpoint)?;
+    let url = usertext::parse_endpoint(endpoint, by_default).map_err(Error::BadEndpoint)?;
     let (is_tls, scheme) = (url.is_tls(), if url.is_tls() { "https" } else { "http" });
     Ok(match url.socket_path() {
         Some(address) => Target { uri: format!("{scheme}://localhost"), address, chosen: None, is_unix: true, is_tls },

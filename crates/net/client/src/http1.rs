@@ -44,7 +44,7 @@ pub fn connector(
     is_wanted: bool,
     endpoints: &[String],
 ) -> Result<Option<Connector>, tls::SetupError> {
-    let is_secured = |endpoint: &String| Url::endpoint(endpoint, false).is_ok_and(|url| url.is_tls());
+    let is_secured = |endpoint: &String| usertext::parse_endpoint(endpoint, false).is_ok_and(|url| url.is_tls());
     let is_wanted = is_wanted || endpoints.iter().any(is_secured);
     is_wanted.then(|| Connector::new(settings, &[b"http/1.1"])).transpose()
 }
@@ -90,7 +90,7 @@ async fn exchange(
 
 /// Gets `path` from an endpoint. An endpoint without a scheme uses TLS if `tls` is set.
 pub async fn page(endpoint: &str, path: &str, tls: Option<&Connector>) -> Result<Response<Bytes>, Fault> {
-    let url = Url::endpoint(endpoint, tls.is_some()).map_err(Fault::unsent)?;
+    let url = usertext::parse_endpoint(endpoint, tls.is_some()).map_err(Fault::unsent)?;
     let host = if url.socket_path().is_some() { "localhost" } else { &url.authority };
     let request =
         Request::get(path).header(http::header::HOST, host.as_bytes()).body(Full::default()).map_err(Fault::unsent)?;

@@ -236,7 +236,7 @@ fn initial_cluster(registrations: &Registrations) -> Result<String, DiscoveryErr
     let values: Vec<&str> =
         registrations.members.iter().take(registrations.size).map(|member| member.value.as_str()).collect();
     let cluster = values.join(",");
-    let named = gotext::parse_named_urls(&cluster).map_err(|_| DiscoveryError::InvalidUrl)?;
+    let named = usertext::parse_named_urls(&cluster).map_err(|_| DiscoveryError::InvalidUrl)?;
     if named.len() == registrations.size { Ok(cluster) } else { Err(DiscoveryError::DuplicateName) }
 }
 

@@ -68,7 +68,7 @@ struct Environment {
 
 impl Source for Environment {
     fn read(&mut self, path: &str) -> io::Result<String> {
-        gotext::decode_text(std::fs::read(path)?).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
+        usertext::decode_text(std::fs::read(path)?).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
     }
 
     fn check_value(&mut self, origin: &str, flag: &str, value: &str) -> Result<(), ConfigError> {

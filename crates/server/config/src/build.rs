@@ -241,7 +241,7 @@ fn discovery(s: &Settings) -> Discovery {
     if !url.is_empty() {
         return Discovery::Url(UrlDiscovery { url: url.into(), proxy: s.get(flags::DISCOVERY_PROXY).into() });
     }
-    let endpoints = gotext::split_endpoints(s.get(flags::DISCOVERY_ENDPOINTS));
+    let endpoints = usertext::split_endpoints(s.get(flags::DISCOVERY_ENDPOINTS));
     let domain = s.get(flags::DISCOVERY_SRV);
     if !endpoints.is_empty() {
         return Discovery::Registry(Box::new(V3Discovery {
@@ -318,7 +318,7 @@ fn log_level(word: &str) -> Result<LogLevel, Failure> {
 }
 
 fn default_urls(flag: Flag<Vec<Url>>) -> Vec<Url> {
-    Url::parse_list(flag.row().default).expect("invariant: the defaults in the table are valid")
+    usertext::parse_url_list(flag.row().default).expect("invariant: the defaults in the table are valid")
 }
 
 /// If a member listens on all IPv4 addresses but would advertise the default `localhost`, it advertises the address of

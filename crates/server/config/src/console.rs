@@ -41,7 +41,7 @@ pub(super) fn config(s: &Settings) -> ConsoleConfig {
 
 pub(super) fn check(config: &super::Config) -> Result<(), ConfigError> {
     let ConsoleConfig { urls, write, allowed_hosts, .. } = &config.console;
-    urls.iter().try_for_each(Url::check_bind).map_err(ValueError::Url)?;
+    urls.iter().try_for_each(usertext::check_bind).map_err(ValueError::Url)?;
     if urls.is_empty() && (*write || !allowed_hosts.is_empty()) {
         let flag = if *write { flags::CONSOLE_WRITE.name() } else { flags::CONSOLE_ALLOWED_HOSTS.name() };
         return Err(ConfigError::Breaks { flag, rule: "has no effect without --listen-console-urls".to_owned() });

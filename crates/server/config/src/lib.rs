@@ -330,7 +330,7 @@ pub enum Compat {
 }
 
 /// The members at the first start: the peer URLs for each name, sorted.
-pub type InitialCluster = gotext::NamedUrls;
+pub type InitialCluster = usertext::NamedUrls;
 
 /// The shortest timeout of peer connections. Shorter ones are raised to it.
 pub const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);

@@ -194,7 +194,7 @@ fn read(
     let path = match settings.get(flags::CONFIG_FILE) {
         "" => {
             let variable = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");
-            variable.map_or("", |(_, value)| gotext::trim_env_value(value)).to_owned()
+            variable.map_or("", |(_, value)| usertext::trim_env_value(value)).to_owned()
         }
         path => path.to_owned(),
     };
@@ -334,7 +334,7 @@ fn check_variables(
     for (_, flag) in flags::table::FLAGS.iter().enumerate().filter(|(index, _)| wrappers.unmet_need(*index).is_none()) {
         let name = flag.variable();
         if let Some((_, value)) = variables.iter().find(|(given, _)| *given == name) {
-            let checked = source.check_value(&name, flag.name, gotext::trim_env_value(value));
+            let checked = source.check_value(&name, flag.name, usertext::trim_env_value(value));
             checked.map_err(|error| Failure::Plain(error.to_string()))?;
         }
     }

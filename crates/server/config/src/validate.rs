@@ -76,7 +76,7 @@ fn endpoints(s: &Settings) -> Result<(), ConfigError> {
 }
 
 fn listeners(config: &Config, notices: &mut Vec<Notice>) -> Result<(), ConfigError> {
-    let check_bind = |urls: &[Url]| urls.iter().try_for_each(Url::check_bind).map_err(ValueError::Url);
+    let check_bind = |urls: &[Url]| urls.iter().try_for_each(usertext::check_bind).map_err(ValueError::Url);
     check_bind(&config.listen_peer_urls)?;
     check_bind(&config.listen_client_urls)?;
     check_bind(&config.listen_client_http_urls)?;
@@ -88,12 +88,12 @@ fn listeners(config: &Config, notices: &mut Vec<Notice>) -> Result<(), ConfigErr
     super::console::check(config)?;
     super::services::check(config)?;
     super::automation::check(config)?;
-    config.initial_advertise_peer_urls.iter().try_for_each(Url::check_advertise).map_err(|why| {
-        let urls = gotext::join_urls(&config.initial_advertise_peer_urls);
+    config.initial_advertise_peer_urls.iter().try_for_each(usertext::check_advertise).map_err(|why| {
+        let urls = usertext::join_urls(&config.initial_advertise_peer_urls);
         ConfigError::breaks(flags::INITIAL_ADVERTISE_PEER_URLS, format!("\"{urls}\" must be \"host:port\" ({why})"))
     })?;
-    config.advertise_client_urls.iter().try_for_each(Url::check_advertise).map_err(|why| {
-        let urls = gotext::join_urls(&config.advertise_client_urls);
+    config.advertise_client_urls.iter().try_for_each(usertext::check_advertise).map_err(|why| {
+        let urls = usertext::join_urls(&config.advertise_client_urls);
         let rule = format!(
             "\"{urls}\" must be in the format \"host:port\", \"unix:/path/to/socket\" or \
              \"unixs:/path/to/socket\" ({why})"

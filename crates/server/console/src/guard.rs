@@ -131,7 +131,6 @@ fn is_foreign(request: &Request, hosts: &Hosts) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use config::Url;
 
     #[test]
     fn the_allowed_hosts_follow_from_the_listen_urls() {
@@ -145,7 +144,7 @@ mod tests {
             ("http://[fd00:0::1]:2383", "[fd00::1] DB.example.:4"),
             ("http://0.0.0.0:2383", "localhost:1 127.0.0.1 [::1]:2 10.0.0.1:3 [fd00::1] DB.example.:4"),
         ] {
-            let urls = vec![Url::parse(url).expect("a URL")];
+            let urls = vec![usertext::parse_url(url).expect("a URL")];
             let allowed_hosts = vec!["db.example".into()];
             let hosts = Hosts::new(&ConsoleConfig { urls, write: false, allowed_hosts, common_flags: Vec::new() });
             let passed: Vec<&str> = asked.into_iter().filter(|host| hosts.allows(&host_name(host))).collect();

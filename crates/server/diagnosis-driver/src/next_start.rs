@@ -253,7 +253,7 @@ fn read_configuration(file: &Path, cluster_version: Option<Version>) -> io::Resu
     let text_of = |word: OsString| word.to_string_lossy().into_owned();
     let args = Vec::from_iter(std::env::args_os().skip(1).map(text_of));
     let variables = Vec::from_iter(std::env::vars_os().map(|(name, value)| (text_of(name), text_of(value))));
-    let text = gotext::decode_text(std::fs::read(file)?).ok();
+    let text = usertext::decode_text(std::fs::read(file)?).ok();
     let config = text.and_then(|text| config::dry_run(&text, &args, &variables, cluster_version).ok());
     let fits_data = |config: &Config| cluster_version <= Some(version(config.compat_version));
     let fits_tls = |config: &Config| {

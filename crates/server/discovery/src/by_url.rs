@@ -22,7 +22,7 @@ pub(super) async fn members(service: &UrlDiscovery) -> Result<InitialCluster, Di
 }
 
 fn read(members: &str) -> Result<InitialCluster, DiscoveryError> {
-    let cluster = gotext::parse_named_urls(members).map_err(DiscoveryError::ParseRegistered)?;
+    let cluster = usertext::parse_named_urls(members).map_err(DiscoveryError::ParseRegistered)?;
     verify::no_duplicates("discovery", &cluster)?;
     Ok(cluster)
 }

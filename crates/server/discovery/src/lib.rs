@@ -104,7 +104,7 @@ pub fn peer_urls<'a>(config: &'a Config, resolver: &'a StubResolver) -> Search<'
 }
 
 fn parse(text: &str) -> Result<InitialCluster, DiscoveryError> {
-    gotext::parse_named_urls(text).map_err(DiscoveryError::ParseConfigured)
+    usertext::parse_named_urls(text).map_err(DiscoveryError::ParseConfigured)
 }
 
 /// The members that flags or DNS name; only this member if there is a discovery service.
@@ -174,7 +174,7 @@ async fn register(config: &Config, settings: &V3Discovery) -> Result<Bootstrap, 
     let member_id = node::member_id(&texts, &settings.token, None);
     let registry = Registry::new(settings, member_id).map_err(DiscoveryError::Join)?;
     let members = registry.join(&verify::show(&own_entry(config))).await.map_err(DiscoveryError::Join)?;
-    let cluster = gotext::parse_named_urls(&members).map_err(DiscoveryError::ParseRegistered)?;
+    let cluster = usertext::parse_named_urls(&members).map_err(DiscoveryError::ParseRegistered)?;
     verify::no_duplicates("discovery", &cluster)?;
     check_own_name(config, &cluster, urls)?;
     Ok(Bootstrap { cluster, token: settings.token.clone() })

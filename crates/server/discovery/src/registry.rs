@@ -307,7 +307,7 @@ impl Members {
 
     fn as_cluster(&self, size: usize) -> Result<String, RegistryError> {
         let text = self.0.iter().take(size).map(|member| member.value.as_str()).collect::<Vec<_>>().join(",");
-        match gotext::parse_named_urls(&text) {
+        match usertext::parse_named_urls(&text) {
             Ok(_) => Ok(text),
             Err(_) => Err(RegistryError::InvalidUrl),
         }

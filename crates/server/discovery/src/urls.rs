@@ -51,7 +51,7 @@ pub async fn resolve_urls<'a>(resolver: &StubResolver, urls: impl IntoIterator<I
     let deadline = Instant::now() + resolver.retry_timeout();
     let mut resolved = Resolved::default();
     for text in urls {
-        let Ok(url) = Url::parse(text) else { continue };
+        let Ok(url) = usertext::parse_url(text) else { continue };
         match resolve(resolver, &url, deadline).await {
             Ok(Some(found)) => drop(resolved.urls.insert(text.to_owned(), found)),
             Ok(None) => {}

@@ -3,7 +3,6 @@
 use super::call::admission::admit;
 use crate::leader::promotion;
 use bytes::Bytes;
-use config::Url;
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::replies::Reply;
@@ -74,7 +73,8 @@ pub async fn wait_until_linearizable(handle: &MemberHandle) -> Result<(), Client
 
 /// Checks and normalizes peer URLs, and keeps their order. Refuses an empty list.
 fn peer_urls(urls: &[String]) -> Result<Vec<String>, ClientError> {
-    let parsed: Result<Vec<String>, _> = urls.iter().map(|url| Url::parse(url).map(|url| url.to_string())).collect();
+    let parsed: Result<Vec<String>, _> =
+        urls.iter().map(|url| usertext::parse_url(url).map(|url| url.to_string())).collect();
     parsed.ok().filter(|urls| !urls.is_empty()).ok_or(ClientError::MemberBadURLs)
 }
 

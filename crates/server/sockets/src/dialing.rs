@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     fn found(urls: &[&str]) -> Option<String> {
-        let urls: Vec<Url> = urls.iter().map(|url| Url::parse(url).expect("a URL")).collect();
+        let urls: Vec<Url> = urls.iter().map(|url| usertext::parse_url(url).expect("a URL")).collect();
         advertised_address(&urls).map(|address| address.to_string())
     }
 

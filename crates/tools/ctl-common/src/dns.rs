@@ -42,7 +42,7 @@ pub(crate) fn have_same_addresses(left: &[String], right: &[String]) -> bool {
 fn spellings(text: &str) -> Vec<String> {
     let mut spellings = vec![canonical_url(text)];
     if let Some(url) =
-        gotext::Url::parse(text).ok().filter(|url| url.socket_path().is_none() && url.host() != "localhost")
+        usertext::parse_url(text).ok().filter(|url| url.socket_path().is_none() && url.host() != "localhost")
     {
         // The C library doesn't find a name with a final dot in the hosts file.
         let found = url.authority.to_socket_addrs().or_else(|_| url.authority.replace(".:", ":").to_socket_addrs());

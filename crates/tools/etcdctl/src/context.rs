@@ -80,7 +80,7 @@ impl Context {
         global_flags::check_tls_files(&flags)?;
         let given_endpoints = global_flags::endpoints(&flags).await?;
         let config = Config {
-            endpoints: gotext::skip_invalid_endpoints(&given_endpoints, |why| {
+            endpoints: usertext::skip_invalid_endpoints(&given_endpoints, |why| {
                 cli::errln!("note: skipping an endpoint: {why}")
             }),
             tls: global_flags::tls_connector(&flags)?,

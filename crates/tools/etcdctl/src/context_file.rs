@@ -59,7 +59,7 @@ fn fill(flags: &mut Values, name: &str) -> Result<(), String> {
         )
     };
     let path = fs::canonicalize(&link).map_err(unreadable)?;
-    let text = gotext::decode_text(fs::read(&path).map_err(unreadable)?);
+    let text = usertext::decode_text(fs::read(&path).map_err(unreadable)?);
     let file = text.and_then(|text| parse(&text)).map_err(|why| format!("{}: {why}", path.display()))?;
     let endpoints =
         if flags.is_given(ENDPOINTS) { select(&file.endpoints, flags.get(ENDPOINTS))? } else { file.endpoints };
@@ -85,6 +85,6 @@ fn parse(text: &str) -> Result<ContextFile, String> {
 fn select(own: &[String], given: &[String]) -> Result<Vec<String>, String> {
     let find =
         |given: &String| own.iter().find(|own| *own == given || own.strip_prefix("https://") == Some(given)).cloned();
-    let selected: Option<Vec<String>> = gotext::split_endpoints(given).iter().map(find).collect();
+    let selected: Option<Vec<String>> = usertext::split_endpoints(given).iter().map(find).collect();
     selected.ok_or_else(|| format!("--endpoints and its variable can only choose among {}", own.join(",")))
 }

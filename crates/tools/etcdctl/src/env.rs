@@ -89,7 +89,7 @@ fn replaced_variables(flags: &Values, variables: &[(String, String)]) -> Vec<Str
 /// Removes quotes and carriage returns that an environment file has left around a value. Not for passwords, which may
 /// contain quotes.
 fn trimmed<'a>(variable: &str, value: &'a str) -> &'a str {
-    let trimmed = gotext::trim_env_value(value);
+    let trimmed = usertext::trim_env_value(value);
     if trimmed != value {
         let message = "environment variable has quotes or a carriage return around its value, which are left out";
         log::json("warn", "", "etcdctl/env.rs", message, &[("environment-variable", variable.into())]);

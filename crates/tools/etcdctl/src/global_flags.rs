@@ -49,7 +49,7 @@ pub fn check_tls_files(flags: &Values) -> Result<(), Exit> {
 /// The endpoints from `--discovery-srv`, or from `--endpoints` if it is not set or finds none.
 pub async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
     let (domain, service) = (flags.get(DISCOVERY_SRV), flags.get(DISCOVERY_SRV_NAME));
-    let given = || gotext::split_endpoints(flags.get(ENDPOINTS)).into_iter().map(without_login).collect();
+    let given = || usertext::split_endpoints(flags.get(ENDPOINTS)).into_iter().map(without_login).collect();
     if domain.is_empty() {
         return Ok(given());
     }

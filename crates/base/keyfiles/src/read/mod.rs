@@ -106,9 +106,9 @@ impl Source {
         if head.starts_with(GZIP_MAGIC) {
             return Err(Error::Whole("it is compressed; unpack it first, such as with zcat".into()));
         }
-        if gotext::is_utf16(&head) {
+        if usertext::is_utf16(&head) {
             stream.read_to_end(&mut head)?;
-            head = gotext::decode_text(head).map_err(Error::Whole)?.into_bytes();
+            head = usertext::decode_text(head).map_err(Error::Whole)?.into_bytes();
         }
         let is_stated = format.is_some();
         // An export is YAML whatever its name, unless that stands for another format.

@@ -48,7 +48,7 @@ impl Text {
         self.line += u64::from(is_first);
         let mut piece = self.decode(bytes, is_last)?;
         // Concatenated files have byte order marks in the middle, too.
-        while is_first && piece.starts_with(gotext::BYTE_ORDER_MARK) {
+        while is_first && piece.starts_with(usertext::BYTE_ORDER_MARK) {
             piece.remove(0);
         }
         Ok(Some(if is_first && piece == END_OF_FILE { String::new() } else { piece }))

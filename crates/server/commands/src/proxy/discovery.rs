@@ -7,7 +7,6 @@ use cli::{Command, Invocation, PositionalArgs};
 
 use super::discovery_server::{self, DiscoveryServerOptions};
 use super::{log, refused};
-use config::Url;
 use runtime::exit;
 use serve::Ended;
 
@@ -67,16 +66,16 @@ fn options(call: &Invocation) -> Result<DiscoveryServerOptions, Exit> {
         ..tls::Settings::default()
     };
     let scheme = if server_tls.has_no_cert() { "http" } else { "https" };
-    let endpoints = gotext::split_endpoints(flags.get(ENDPOINTS));
+    let endpoints = usertext::split_endpoints(flags.get(ENDPOINTS));
     let advertised = flags.get(ADVERTISE_URL);
     if !(advertised.is_empty() || advertised.starts_with("http://") || advertised.starts_with("https://")) {
         return Err(refused(format!("--advertise-url {} is not an http or https URL", gotext::quote(advertised))));
     }
     Ok(DiscoveryServerOptions {
-        listen: Url::parse(&format!("{scheme}://{}", flags.get(LISTEN_ADDR))).map_err(refused)?,
+        listen: usertext::parse_url(&format!("{scheme}://{}", flags.get(LISTEN_ADDR))).map_err(refused)?,
         endpoints: endpoints
             .iter()
-            .map(|endpoint| Url::endpoint(endpoint, false).map_err(refused))
+            .map(|endpoint| usertext::parse_endpoint(endpoint, false).map_err(refused))
             .collect::<Result<_, _>>()?,
         advertise_url: (!advertised.is_empty()).then(|| advertised.to_owned()),
         token_ttl: Some(flags.get(TOKEN_TTL)).filter(|ttl| !ttl.is_zero()),

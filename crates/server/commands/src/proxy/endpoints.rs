@@ -30,7 +30,7 @@ pub const INSECURE: TypedFlag<bool> = TypedFlag::new(
 /// by an authority in the file `ca`, unless `--insecure-discovery` is set. If none has, the listed ones are used.
 pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str) -> Result<Vec<Endpoint>, Exit> {
     let domain = flags.get(DOMAIN);
-    let given = gotext::split_endpoints(flags.get(listed)).into_iter();
+    let given = usertext::split_endpoints(flags.get(listed)).into_iter();
     let given: Vec<Endpoint> = given.map(|url| Endpoint { url, priority: 0, weight: 0 }).collect();
     if domain.is_empty() {
         return Ok(given);

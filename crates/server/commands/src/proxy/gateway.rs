@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use cli::exit::{ERROR, Exit};
 use cli::{Command, Invocation, PositionalArgs};
-use gotext::Url;
 use proxy::gateway::{Endpoint, Options, serve};
 use tokio::sync::watch;
 
@@ -75,7 +74,7 @@ async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
         let parse_error = || exit_with(&format!("error parsing endpoint {}", gotext::quote(&found.url)));
         // The gateway forwards bytes, so any scheme will do.
         let without_scheme = found.url.split_once("://").map_or(found.url.as_str(), |(_, rest)| rest);
-        let address = Url::endpoint(without_scheme, false).map_err(|_| parse_error())?.authority;
+        let address = usertext::parse_endpoint(without_scheme, false).map_err(|_| parse_error())?.authority;
         let (host, port) = host_and_port(&address).ok_or_else(parse_error)?;
         check_loop(&resolver, &address, host, port, &own).await?;
         endpoints.push(Endpoint { address, priority: found.priority, weight: found.weight });

@@ -153,7 +153,7 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     };
     let time = |flag: TypedFlag<Duration>| Some(flags.get(flag)).filter(|time| !time.is_zero());
     let cluster = client::Config {
-        endpoints: gotext::skip_invalid_endpoints(&urls, report),
+        endpoints: usertext::skip_invalid_endpoints(&urls, report),
         tls: optional_connector(&to_members, b"h2")?,
         dial_timeout: DIAL_TIMEOUT,
         keepalive_time: flags.get(DIAL_KEEPALIVE_TIME),
@@ -255,7 +255,7 @@ async fn listeners(flags: &Values, to_clients: Option<&Settings>) -> Result<(Vec
         _ => return Err(refused(format!("--metrics-addr {url}: the scheme must be http, https, unix or unixs"))),
     };
     let (socket, file) = if scheme.starts_with("unix") {
-        let bound = sockets::listen::bind(&gotext::Url::parse(url).map_err(refused)?, false).map_err(refused)?;
+        let bound = sockets::listen::bind(&usertext::parse_url(url).map_err(refused)?, false).map_err(refused)?;
         match bound.listen().map_err(refused)? {
             Listening::Unix(listener, file) => (Socket::Unix(listener), Some(file)),
             Listening::Tcp(listener) => (Socket::Tcp(listener), None),

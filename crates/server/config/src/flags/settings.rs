@@ -124,7 +124,7 @@ pub fn read(kind: SettingType, word: &str) -> Result<Value, ValueError> {
         SettingType::Duration => Value::Duration(crate::parse_duration(word).map_err(|_| unreadable)?),
         SettingType::Text => Value::Text(word.into()),
         SettingType::Urls if word.is_empty() => Value::Urls(Vec::new()),
-        SettingType::Urls => Value::Urls(Url::parse_list(word).map_err(ValueError::Url)?),
+        SettingType::Urls => Value::Urls(usertext::parse_url_list(word).map_err(ValueError::Url)?),
         SettingType::Origins => Value::Words(origins(word)?),
         SettingType::UniqueWords => Value::Words(unique(word)),
         SettingType::Words if word.is_empty() => Value::Words(Vec::new()),
@@ -155,7 +155,7 @@ fn origins(word: &str) -> Result<Vec<String>, ValueError> {
     if word.is_empty() || word == "*" {
         return Ok(unique(word));
     }
-    Ok(Url::parse_list(word).map_err(ValueError::Url)?.iter().map(ToString::to_string).collect())
+    Ok(usertext::parse_url_list(word).map_err(ValueError::Url)?.iter().map(ToString::to_string).collect())
 }
 
 fn unique(word: &str) -> Vec<String> {

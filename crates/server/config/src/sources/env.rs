@@ -36,12 +36,12 @@ pub fn apply(
         }
         let Some((_, given)) = variables.iter().find(|(key, _)| *key == name) else { continue };
         if renamed_flags::is_removed(index, &compat)
-            && Settings::defaults().set(index, gotext::trim_env_value(given)).is_err()
+            && Settings::defaults().set(index, usertext::trim_env_value(given)).is_err()
         {
             continue;
         }
         // The quotes may belong to a password.
-        let value = if index == flags::DISCOVERY_PASSWORD.index { given } else { gotext::trim_env_value(given) };
+        let value = if index == flags::DISCOVERY_PASSWORD.index { given } else { usertext::trim_env_value(given) };
         if value != given {
             let text = "environment variable has quotes or a carriage return around its value, which are left out";
             notices.push(Notice::new(Severity::Warn, text).with("variable-name", &name));
@@ -87,7 +87,7 @@ fn compat_version(variables: &[(String, String)], settings: &Settings) -> String
 /// The value of `ETCD_COMPAT_VERSION`, unless it is empty.
 pub fn compat_variable(variables: &[(String, String)]) -> Option<&str> {
     let given = variables.iter().find(|(name, _)| name == "ETCD_COMPAT_VERSION");
-    given.map(|(_, value)| gotext::trim_env_value(value)).filter(|value| !value.is_empty())
+    given.map(|(_, value)| usertext::trim_env_value(value)).filter(|value| !value.is_empty())
 }
 
 fn shadowed_text(name: &str) -> String {

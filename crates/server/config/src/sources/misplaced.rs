@@ -81,7 +81,7 @@ pub fn in_variables(variables: &[(String, String)], has_effect: impl Fn(usize) -
     indexes.filter(move |index| has_effect(*index) && !is_default(*index)).filter_map(|index| {
         let name = FLAGS[index].variable();
         let (_, value) = variables.iter().find(|(given, _)| *given == name)?;
-        Some(Given { index, value: gotext::trim_env_value(value).to_owned(), origin: format!("the variable {name}") })
+        Some(Given { index, value: usertext::trim_env_value(value).to_owned(), origin: format!("the variable {name}") })
     })
 }
 
@@ -166,7 +166,7 @@ pub fn refusals(given: impl IntoIterator<Item = Given>, in_effect: &Settings, ha
 /// Whether a value is neither empty, false, a wildcard nor the default. URLs to listen on count if they ask for TLS.
 fn asks_for_something(index: usize, value: &str) -> bool {
     if [flags::LISTEN_CLIENT_URLS.index, flags::LISTEN_PEER_URLS.index].contains(&index) {
-        return gotext::Url::parse_list(value).is_ok_and(|urls| urls.iter().any(gotext::Url::is_tls));
+        return usertext::parse_url_list(value).is_ok_and(|urls| urls.iter().any(gotext::Url::is_tls));
     }
     let is_lax = ["", "*", "0", "f", "false", "n", "no", "off"].contains(&value.trim().to_ascii_lowercase().as_str());
     !is_lax && !Settings::defaults().agrees(index, value)

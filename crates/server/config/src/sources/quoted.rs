@@ -22,7 +22,7 @@ impl Quoted {
         let literal = |flag: Flag<String>| {
             let variable = (!settings.is_given(flag)).then(|| flag.row().variable())?;
             let (_, value) = variables.iter().find(|(name, _)| *name == variable)?;
-            (gotext::trim_env_value(value) != value).then(|| value.clone())
+            (usertext::trim_env_value(value) != value).then(|| value.clone())
         };
         Quoted { name: literal(flags::NAME), data_dir: literal(flags::DATA_DIR), wal_dir: literal(flags::WAL_DIR) }
     }

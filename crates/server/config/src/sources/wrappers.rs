@@ -24,7 +24,7 @@ impl WrapperVariables {
     pub fn new(variables: &[(String, String)], command_line: &Settings) -> WrapperVariables {
         let value = |index: usize| {
             let wanted = FLAGS[index].variable();
-            variables.iter().find(|(name, _)| *name == wanted).map(|(_, value)| gotext::trim_env_value(value))
+            variables.iter().find(|(name, _)| *name == wanted).map(|(_, value)| usertext::trim_env_value(value))
         };
         // An empty variable counts too: an empty `ETCD_JOIN` must not make each member a cluster of its own.
         let is_set = |index: usize| {

@@ -33,12 +33,12 @@ fn the_default_host_is_advertised_if_a_member_listens_on_all_addresses() {
     let args = [&args[..], &["--advertise-client-urls=http://localhost:2379"]].concat();
     let mut files = MemoryFiles { host: Some([10, 1, 2, 3].into()), ..MemoryFiles::default() };
     let Ok(Loaded::Run(found, later)) = load_in(&mut files, &args, &[]).1 else { panic!() };
-    assert_eq!(gotext::join_urls(&found.initial_advertise_peer_urls), "http://10.1.2.3:5");
-    assert_eq!(gotext::join_urls(&found.advertise_client_urls), "http://10.1.2.3:6");
+    assert_eq!(usertext::join_urls(&found.initial_advertise_peer_urls), "http://10.1.2.3:5");
+    assert_eq!(usertext::join_urls(&found.advertise_client_urls), "http://10.1.2.3:6");
     assert_eq!(found.initial_cluster, "m1=http://10.1.2.3:5");
     assert!(messages(&later).contains(&"detected default host for advertise"));
     assert_eq!(
-        gotext::join_urls(&config(&args).advertise_client_urls),
+        usertext::join_urls(&config(&args).advertise_client_urls),
         "http://localhost:2379",
         "without a default route"
     );

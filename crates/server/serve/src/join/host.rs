@@ -33,7 +33,7 @@ impl Host for Join {
         match addresses {
             Addresses::OfJoin => self.ask_urls(&self.config.automation.join_urls).await,
             Addresses::Urls(urls) => {
-                let urls: Vec<Url> = urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
+                let urls: Vec<Url> = urls.iter().filter_map(|url| usertext::parse_url(url).ok()).collect();
                 self.ask_urls(&urls).await
             }
         }

@@ -13,7 +13,6 @@ use state::members::{self, ChangeContext};
 use super::super::{TEXT, plain_text, with_type};
 use super::{V2, members_call, refuse_method, response};
 use access::table;
-use config::Url;
 use grpc::cluster;
 use member::failure::Failure;
 
@@ -193,7 +192,8 @@ async fn urls(headers: &HeaderMap, body: Body) -> Result<Vec<String>, Response<B
     if urls.is_empty() {
         return Err(bad("no valid URLs given".to_owned()));
     }
-    let parsed: Result<Vec<String>, String> = urls.iter().map(|url| Ok(Url::parse(url)?.to_string())).collect();
+    let parsed: Result<Vec<String>, String> =
+        urls.iter().map(|url| Ok(usertext::parse_url(url)?.to_string())).collect();
     let mut parsed = parsed.map_err(bad)?;
     parsed.sort();
     Ok(parsed)

@@ -103,12 +103,12 @@ pub fn cluster_options(flags: &Values) -> Result<RestoreOptions, Exit> {
 
 /// Parses `url,...`.
 fn peer_urls(list: &str) -> Result<Vec<String>, Exit> {
-    Ok(gotext::Url::parse_list(list).map_err(Exit::error)?.iter().map(ToString::to_string).collect())
+    Ok(usertext::parse_url_list(list).map_err(Exit::error)?.iter().map(ToString::to_string).collect())
 }
 
 /// Parses `name=url,...` into members, sorted by name.
 fn cluster(list: &str) -> Result<Vec<InitialMember>, Exit> {
-    let named = gotext::parse_named_urls(list).map_err(Exit::error)?;
+    let named = usertext::parse_named_urls(list).map_err(Exit::error)?;
     let member = |(name, urls): (String, Vec<gotext::Url>)| InitialMember {
         name,
         peer_urls: urls.iter().map(ToString::to_string).collect(),

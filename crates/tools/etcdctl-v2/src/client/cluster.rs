@@ -93,9 +93,10 @@ impl Cluster {
             None => Vec::new(),
         };
         if found.is_empty() {
-            found = gotext::split_endpoints(&[global_flags::endpoints(flags)]);
+            found = usertext::split_endpoints(&[global_flags::endpoints(flags)]);
         }
-        let urls = found.iter().map(|endpoint| Url::endpoint(endpoint, is_secured)).collect::<Result<_, _>>();
+        let urls =
+            found.iter().map(|endpoint| usertext::parse_endpoint(endpoint, is_secured)).collect::<Result<_, _>>();
         let endpoints = shuffled(urls.map_err(|why| fail(ERROR, why))?);
         let basic = |(name, password)| format!("Basic {}", STANDARD.encode(format!("{name}:{password}")));
         transport.authorization = global_flags::credentials(flags)?.map(basic);

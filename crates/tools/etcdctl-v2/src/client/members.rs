@@ -46,7 +46,7 @@ pub async fn leader(cluster: &mut Cluster) -> Result<Member, RequestError> {
 }
 
 pub async fn add(cluster: &mut Cluster, peer_url: &str) -> Result<Member, RequestError> {
-    let urls = [Url::parse(peer_url).map_err(RequestError::Rejected)?];
+    let urls = [usertext::parse_url(peer_url).map_err(RequestError::Rejected)?];
     let response = cluster.send(&Request::new(Method::POST, PATH).with_json(peer_urls(&urls))).await?;
     response.expect(&[StatusCode::CREATED, StatusCode::CONFLICT])?;
     if response.status == StatusCode::CONFLICT {
@@ -57,7 +57,7 @@ pub async fn add(cluster: &mut Cluster, peer_url: &str) -> Result<Member, Reques
 
 /// Changes the peer URLs of a member. `urls` is separated by commas.
 pub async fn update(cluster: &mut Cluster, id: &str, urls: &str) -> Result<(), RequestError> {
-    let urls = Url::parse_list(urls).map_err(RequestError::Rejected)?;
+    let urls = usertext::parse_url_list(urls).map_err(RequestError::Rejected)?;
     let request = Request::new(Method::PUT, format!("{PATH}/{}", escape_segment(id))).with_json(peer_urls(&urls));
     let response = cluster.send(&request).await?;
     response.expect(&[StatusCode::NO_CONTENT, StatusCode::NOT_FOUND, StatusCode::CONFLICT])?;

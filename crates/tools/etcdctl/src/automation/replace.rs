@@ -6,7 +6,7 @@ use autopilot::name_of;
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
 use client::methods;
-use gotext::{Url, quote};
+use gotext::quote;
 use proto::etcdserverpb::{Member, MemberAddRequest, MemberPromoteRequest};
 use proto::quoratepb::MemberReadiness;
 
@@ -52,7 +52,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("member replace needs the name or ID of one member"));
     }
     let deadline = Instant::now() + invocation.flags.get(WAIT);
-    let urls = Some(invocation.flags.get(PEER_URLS)).filter(|list| !list.is_empty()).map(Url::parse_list);
+    let urls = Some(invocation.flags.get(PEER_URLS)).filter(|list| !list.is_empty()).map(usertext::parse_url_list);
     let urls = urls.transpose().map_err(Exit::bad_args)?.map(|urls| urls.iter().map(ToString::to_string).collect());
     context::run(invocation, async |ctx| {
         let mut cluster = Cluster::new(ctx)?;

@@ -159,7 +159,7 @@ fn given_urls(invocation: &Invocation) -> Result<Vec<String>, Exit> {
 /// Returns the URLs unchanged, or the error of Go's client if one is invalid.
 fn checked(urls: Vec<String>) -> Result<Vec<String>, Exit> {
     for url in &urls {
-        gotext::Url::parse(url).map_err(Exit::error)?;
+        usertext::parse_url(url).map_err(Exit::error)?;
     }
     Ok(urls)
 }

@@ -96,7 +96,7 @@ fn read_file(invocation: &Invocation, file: &str) -> Result<Vec<Instance>, Exit>
     }
     let bytes =
         std::fs::read(if file == "-" { "/dev/stdin" } else { file }).map_err(|error| cli::io_error_reason(&error));
-    let instances = bytes.and_then(gotext::decode_text).and_then(|text| registry::read_file(&text));
+    let instances = bytes.and_then(usertext::decode_text).and_then(|text| registry::read_file(&text));
     instances.map_err(|why| Exit::bad_args(format!("{file}: {why}")))
 }
 

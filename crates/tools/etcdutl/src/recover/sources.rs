@@ -90,7 +90,7 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
     for unverified in &sound[verified..] {
         sources.prefer_verified(unverified, &sound[..verified], scratch);
     }
-    for endpoint in gotext::split_endpoints(flags.get(ENDPOINTS)) {
+    for endpoint in usertext::split_endpoints(flags.get(ENDPOINTS)) {
         announce(&endpoint);
         sources.add(&endpoint, member::inspect(&endpoint, tls.clone()), Content::Member);
     }

@@ -88,7 +88,7 @@ impl Files {
 /// Reads a text file in any encoding that the server accepts for its own files.
 pub fn read(path: &Path) -> Result<String, Exit> {
     let bytes = fs::read(path).map_err(|error| failed("read", path, &error))?;
-    gotext::decode_text(bytes).map_err(|why| Exit::error(format!("{}: {why}", path.display())))
+    usertext::decode_text(bytes).map_err(|why| Exit::error(format!("{}: {why}", path.display())))
 }
 
 /// The sorted names of a directory's subdirectories. A missing directory has none.

@@ -106,7 +106,7 @@ impl Live {
         for member in members {
             // A member announces its client URLs only after its start. `init` uses the standard ports.
             let assumed = member.peer_urls.first().map(|url| url.replace(":2380", ":2379"));
-            let url = member.client_urls.first().cloned().or(assumed).and_then(|url| Url::parse(&url).ok());
+            let url = member.client_urls.first().cloned().or(assumed).and_then(|url| usertext::parse_url(&url).ok());
             self.urls.extend(url.filter(|url| !self.urls.contains(url)));
         }
         self

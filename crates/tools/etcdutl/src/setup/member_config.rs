@@ -38,7 +38,7 @@ impl Member {
             settings.get(key).and_then(Value::as_str).ok_or_else(|| invalid(format!("{key} must be a string")))
         };
         let urls = |key: &str| -> Result<Vec<Url>, Exit> {
-            text(key)?.split(',').map(|url| Url::endpoint(url.trim(), true).map_err(invalid)).collect()
+            text(key)?.split(',').map(|url| usertext::parse_endpoint(url.trim(), true).map_err(invalid)).collect()
         };
         let name = text("name")?.to_owned();
         Ok(Member {

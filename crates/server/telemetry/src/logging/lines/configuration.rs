@@ -80,9 +80,9 @@ fn address_fields(config: &Config, local_address: Option<IpAddr>) -> Vec<Field<'
 
 /// The members with which the cluster starts, sorted; empty if the log knows them.
 fn cluster_fields(config: &Config, initialized: bool) -> Vec<Field<'_>> {
-    let (cluster, token) = match gotext::parse_named_urls(&config.initial_cluster) {
+    let (cluster, token) = match usertext::parse_named_urls(&config.initial_cluster) {
         _ if initialized => (String::new(), ""),
-        Ok(named) => (gotext::join_named_urls(&named), config.initial_cluster_token.as_str()),
+        Ok(named) => (usertext::join_named_urls(&named), config.initial_cluster_token.as_str()),
         Err(_) => (config.initial_cluster.clone(), config.initial_cluster_token.as_str()),
     };
     let state = if config.join_existing { "existing" } else { "new" };

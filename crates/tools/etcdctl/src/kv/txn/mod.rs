@@ -62,12 +62,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Detects the encoding of the input. UTF-16 can only come from a file, so it is read to the end.
 fn text(mut input: impl BufRead + Send + 'static) -> Result<Box<dyn BufRead + Send>, Exit> {
     let unreadable = |error: std::io::Error| invalid(error.to_string());
-    if !gotext::is_utf16(input.fill_buf().map_err(unreadable)?) {
+    if !usertext::is_utf16(input.fill_buf().map_err(unreadable)?) {
         return Ok(Box::new(input));
     }
     let mut bytes = Vec::new();
     input.read_to_end(&mut bytes).map_err(unreadable)?;
-    Ok(Box::new(std::io::Cursor::new(gotext::decode_text(bytes).map_err(invalid)?)))
+    Ok(Box::new(std::io::Cursor::new(usertext::decode_text(bytes).map_err(invalid)?)))
 }
 
 /// Whether anything but whitespace is left. One empty line too many would otherwise drop requests, or move them to the
@@ -99,7 +99,7 @@ fn read<T>(input: &mut impl BufRead, parse: impl Fn(&str) -> Result<T, Exit>) ->
         }
         let line = String::from_utf8(line)
             .map_err(|_| invalid("input is not UTF-8; write other bytes as \\xNN in double quotes".to_owned()))?;
-        let line = line.trim_start_matches(gotext::BYTE_ORDER_MARK).trim();
+        let line = line.trim_start_matches(usertext::BYTE_ORDER_MARK).trim();
         if line.is_empty() {
             return Ok(items);
         }

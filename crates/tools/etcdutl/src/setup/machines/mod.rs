@@ -188,7 +188,7 @@ impl Machine {
 
     /// A top-level setting in the installed configuration whose value is a text.
     pub fn installed_setting(&self, key: &str) -> Option<String> {
-        let config = gotext::decode_text(self.installed_file(member_config::FILE).ok()?).ok()?;
+        let config = usertext::decode_text(self.installed_file(member_config::FILE).ok()?).ok()?;
         Some(member_config::keys(&config).ok()?.get(key)?.as_str()?.to_owned())
     }
 

@@ -1,6 +1,6 @@
 //! Endpoints as users write them: with or without scheme and host, in quotes, in lists with superfluous commas.
 
-use crate::url::{Url, split};
+use gotext::{Url, split_url};
 
 /// Splits comma-separated lists into endpoints, without the whitespace and quotes around each.
 pub fn split_endpoints(words: &[impl AsRef<str>]) -> Vec<String> {
@@ -9,10 +9,10 @@ pub fn split_endpoints(words: &[impl AsRef<str>]) -> Vec<String> {
 
 /// Leaves out the invalid endpoints, and reports why each is invalid. If none is valid, all stay, so that their use fails.
 pub fn skip_invalid_endpoints(endpoints: &[String], report: impl Fn(&str)) -> Vec<String> {
-    if endpoints.iter().all(|endpoint| Url::endpoint(endpoint, false).is_err()) {
+    if endpoints.iter().all(|endpoint| parse_endpoint(endpoint, false).is_err()) {
         return endpoints.to_vec();
     }
-    let is_valid = |endpoint: &&String| Url::endpoint(endpoint, false).inspect_err(|why| report(why)).is_ok();
+    let is_valid = |endpoint: &&String| parse_endpoint(endpoint, false).inspect_err(|why| report(why)).is_ok();
     endpoints.iter().filter(is_valid).cloned().collect()
 }
 
@@ -20,31 +20,29 @@ fn trim_quotes(word: &str) -> String {
     word.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\'')).to_owned()
 }
 
-impl Url {
-    /// Parses an endpoint. The default scheme is `https` if `is_secured` is set, otherwise `http`; the default host is
-    /// 127.0.0.1. The path is kept, because a server may be reachable below one.
-    pub fn endpoint(text: &str, is_secured: bool) -> Result<Url, String> {
-        let text = &trim_quotes(text);
-        if let Some(socket) = parse_socket(text) {
-            return Ok(socket);
-        }
-        let scheme = if is_secured { "https" } else { "http" };
-        // `:2379` is a port, anything else after a leading colon is a URL without a scheme.
-        let is_url = text.contains("://") || text.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_err());
-        let parsed = if is_url { split(text) } else { split(&format!("{scheme}://{text}")) };
-        let checked = parsed.and_then(|url| match url.scheme.as_str() {
-            "http" | "https" if url.authority.is_empty() => Err("no host".to_owned()),
-            "http" | "https" => Ok(url),
-            _ => Err("the scheme must be http, https, unix or unixs".to_owned()),
-        });
-        let mut url = checked.map_err(|why| format!("parse {}: {why}", crate::quote(text)))?;
-        // `0.0.0.0` and `[::]` reach this host, too, but are kept: a certificate may name them, and the server may
-        // listen on one address family only.
-        if let Some(port) = url.port().filter(|_| url.host().is_empty()) {
-            url.authority = format!("127.0.0.1:{port}");
-        }
-        Ok(url)
+/// Parses an endpoint. The default scheme is `https` if `is_secured` is set, otherwise `http`; the default host is
+/// 127.0.0.1. The path is kept, because a server may be reachable below one.
+pub fn parse_endpoint(text: &str, is_secured: bool) -> Result<Url, String> {
+    let text = &trim_quotes(text);
+    if let Some(socket) = parse_socket(text) {
+        return Ok(socket);
     }
+    let scheme = if is_secured { "https" } else { "http" };
+    // `:2379` is a port, anything else after a leading colon is a URL without a scheme.
+    let is_url = text.contains("://") || text.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_err());
+    let parsed = if is_url { split_url(text) } else { split_url(&format!("{scheme}://{text}")) };
+    let checked = parsed.and_then(|url| match url.scheme.as_str() {
+        "http" | "https" if url.authority.is_empty() => Err("no host".to_owned()),
+        "http" | "https" => Ok(url),
+        _ => Err("the scheme must be http, https, unix or unixs".to_owned()),
+    });
+    let mut url = checked.map_err(|why| format!("parse {}: {why}", gotext::quote(text)))?;
+    // `0.0.0.0` and `[::]` reach this host, too, but are kept: a certificate may name them, and the server may
+    // listen on one address family only.
+    if let Some(port) = url.port().filter(|_| url.host().is_empty()) {
+        url.authority = format!("127.0.0.1:{port}");
+    }
+    Ok(url)
 }
 
 /// Parses `unix:PATH` and `unix://PATH`; `None` for other schemes.
@@ -60,7 +58,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> String {
-        Url::endpoint(text, false).map_or_else(|why| why, |url| url.to_string())
+        parse_endpoint(text, false).map_or_else(|why| why, |url| url.to_string())
     }
 
     #[test]
@@ -80,15 +78,15 @@ mod tests {
         assert_eq!(parse("https://h:1/sub"), "https://h:1/sub");
         assert_eq!(parse("h"), "http://h");
         assert_eq!((parse("0.0.0.0:1").as_str(), parse("[::]:1").as_str()), ("http://0.0.0.0:1", "http://[::]:1"));
-        assert_eq!(Url::endpoint("[::1]:1", true).unwrap().to_string(), "https://[::1]:1");
+        assert_eq!(parse_endpoint("[::1]:1", true).unwrap().to_string(), "https://[::1]:1");
     }
 
     #[test]
     fn unix_sockets() {
-        let path = |text: &str| Url::endpoint(text, true).unwrap().socket_path().unwrap();
+        let path = |text: &str| parse_endpoint(text, true).unwrap().socket_path().unwrap();
         assert_eq!((path("unix:///run/x").as_str(), path("unixs:/run/x").as_str()), ("/run/x", "/run/x"));
         assert_eq!((path("unix://m1:0").as_str(), path("unix:m1 0").as_str()), ("m1:0", "m1 0"));
-        assert!(Url::endpoint("unixs://x", false).unwrap().is_tls());
+        assert!(parse_endpoint("unixs://x", false).unwrap().is_tls());
     }
 
     #[test]
