@@ -1,69 +1,73 @@
-//! Decodes files in the encodings that editors and shells write: UTF-8, or UTF-16 with or without a byte order mark.
+//! Turns the bytes of a file into text. They are UTF-8, unless a byte order mark at their start says that they are UTF-16,
+//! as some shells of Windows write it.
 
-/// U+FEFF, the byte order mark.
-pub const BYTE_ORDER_MARK: char = '\u{feff}';
+use std::borrow::Cow;
 
-/// Decodes UTF-8 or UTF-16 and removes byte order marks. The error names the line of the first invalid byte.
-pub fn decode_text(bytes: Vec<u8>) -> Result<String, String> {
-    let text = match utf16_byte_order(&bytes) {
-        Some(read) => decode_utf16(&bytes, read)?,
-        None => String::from_utf8(bytes).map_err(|error| {
-            let (good, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
-            let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
-            format!("line {line}: byte 0x{:02x} is not UTF-8", rest[0])
-        })?,
-    };
-    // Concatenated files have byte order marks in the middle, too.
-    Ok(if text.contains(BYTE_ORDER_MARK) { text.replace(BYTE_ORDER_MARK, "") } else { text })
-}
+use encoding_rs::{Encoding, UTF_8};
 
-/// Whether text with these first bytes is UTF-16.
-pub fn is_utf16(begin: &[u8]) -> bool {
-    utf16_byte_order(begin).is_some()
-}
-
-/// Returns the function that converts two bytes to a UTF-16 code unit, or `None` if the text is not UTF-16.
-fn utf16_byte_order(begin: &[u8]) -> Option<fn([u8; 2]) -> u16> {
-    match *begin {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        // Without a byte order mark, the first character of configuration files and scripts is ASCII, one byte of which
-        // is zero in UTF-16. Text in UTF-8 has no zero bytes.
-        [letter, 0, ..] if letter != 0 => Some(u16::from_le_bytes),
-        [0, letter, ..] if letter != 0 => Some(u16::from_be_bytes),
-        _ => None,
+/// The text without its byte order mark. The error names the first line that is not text.
+pub fn decode_text(bytes: impl AsRef<[u8]>) -> Result<String, String> {
+    let (text, encoding, has_errors) = decode(bytes.as_ref());
+    let line_of = |found: char| 1 + text.chars().take_while(|c| *c != found).filter(|c| *c == '\n').count();
+    if has_errors {
+        return Err(format!("line {}: the text is not {}", line_of(char::REPLACEMENT_CHARACTER), encoding.name()));
     }
+    // Parsers take this character for the end of the file. UTF-16 without a mark is full of it.
+    if text.contains('\0') {
+        return Err(format!("line {}: a zero byte; save the file as UTF-8", line_of('\0')));
+    }
+    Ok(text.into_owned())
 }
 
-fn decode_utf16(bytes: &[u8], read: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let (units, rest) = bytes.as_chunks();
-    let text: Result<String, _> = char::decode_utf16(units.iter().map(|unit| read(*unit))).collect();
-    text.ok().filter(|_| rest.is_empty()).ok_or_else(|| "the text is damaged UTF-16".to_owned())
+/// Like [`decode_text`], with U+FFFD in place of invalid bytes. This is only for formats whose content is ASCII, and whose
+/// comments may be in any encoding.
+pub fn decode_text_lossy(bytes: &[u8]) -> Cow<'_, str> {
+    decode(bytes).0
+}
+
+/// Whether a stream with these first bytes needs [`decode_text`] before it can be read as UTF-8.
+pub fn is_utf16(begin: &[u8]) -> bool {
+    Encoding::for_bom(begin).is_some_and(|(encoding, _)| encoding != UTF_8)
+}
+
+/// For text that comes from a file in another way: line by line, or through a shell or a browser.
+pub fn strip_byte_order_mark(text: &str) -> &str {
+    Encoding::for_bom(text.as_bytes()).map_or(text, |(_, mark_bytes)| &text[mark_bytes..])
+}
+
+/// Returns the text, its encoding, and whether invalid bytes were replaced.
+fn decode(bytes: &[u8]) -> (Cow<'_, str>, &'static Encoding, bool) {
+    UTF_8.decode(bytes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn utf16(text: &str, write: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(write).collect()
+    }
+
     #[test]
-    fn decodes_all_encodings() {
-        let text = "name: é\n";
-        let units = |write: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(write).collect::<Vec<u8>>();
-        let (little, big) = (units(u16::to_le_bytes), units(u16::to_be_bytes));
-        for bytes in [
-            text.as_bytes().to_vec(),
-            [b"\xef\xbb\xbf", text.as_bytes()].concat(),
-            [b"\xff\xfe", &little[..]].concat(),
-            [b"\xfe\xff", &big[..]].concat(),
-            little.clone(),
-            big,
-        ] {
+    fn the_mark_chooses_the_encoding() {
+        let (text, marked) = ("name: é\u{feff}\u{fffd}\n", "\u{feff}name: é\u{feff}\u{fffd}\n");
+        for bytes in [text.into(), marked.into(), utf16(marked, u16::to_le_bytes), utf16(marked, u16::to_be_bytes)] {
             assert_eq!(is_utf16(&bytes), bytes.contains(&0), "{bytes:?}");
             assert_eq!(decode_text(bytes).as_deref(), Ok(text));
         }
-        assert_eq!(decode_text("a\n\u{feff}b".into()).as_deref(), Ok("a\nb"));
-        assert_eq!(decode_text(Vec::new()).as_deref(), Ok(""));
-        assert_eq!(decode_text(b"a\nb\xe9\n".to_vec()).unwrap_err(), "line 2: byte 0xe9 is not UTF-8");
-        assert!(decode_text(little[..3].to_vec()).is_err());
+        assert_eq!([text, marked].map(strip_byte_order_mark), [text; 2]);
+        assert_eq!(decode_text("").as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn other_bytes_are_refused_with_their_line() {
+        for (bytes, error) in [
+            (b"a\nb\xe9\n".to_vec(), "line 2: the text is not UTF-8"),
+            (b"\xff\xfea\0b".to_vec(), "line 1: the text is not UTF-16LE"),
+            (b"a\n\0".to_vec(), "line 2: a zero byte; save the file as UTF-8"),
+            (utf16("# a", u16::to_le_bytes), "line 1: a zero byte; save the file as UTF-8"),
+        ] {
+            assert_eq!(decode_text(bytes).unwrap_err(), error);
+        }
     }
 }

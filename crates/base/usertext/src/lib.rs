@@ -8,7 +8,7 @@ mod endpoint;
 mod member_urls;
 mod variable;
 
-pub use encoding::{BYTE_ORDER_MARK, decode_text, is_utf16};
+pub use encoding::{decode_text, decode_text_lossy, is_utf16, strip_byte_order_mark};
 pub use endpoint::{parse_endpoint, skip_invalid_endpoints, split_endpoints};
 pub use member_urls::{
     NamedUrls, check_advertise, check_bind, join_named_urls, join_urls, parse_named_urls, parse_url, parse_url_list,

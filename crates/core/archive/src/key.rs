@@ -19,7 +19,7 @@ impl Key {
 
     /// Reads the content of a key file: 32 bytes in base64, in hex, or as they are.
     pub fn parse(content: &[u8]) -> Result<Key, String> {
-        let text = usertext::decode_text(content.to_vec()).unwrap_or_default();
+        let text = usertext::decode_text(content).unwrap_or_default();
         let text = text.trim().trim_matches(['"', '\'']);
         if text.is_empty() && content.len() != KEY_BYTES && content.trim_ascii().is_empty() {
             return Err("it is empty".to_owned());

@@ -37,7 +37,7 @@ pub struct TypedTime {
 
 impl TypedTime {
     pub fn parse(text: &str, now: Time, zones: Zones) -> Result<TypedTime, String> {
-        let trimmed = text.trim_start_matches('\u{feff}').trim().trim_matches(['"', '\'']).trim();
+        let trimmed = usertext::strip_byte_order_mark(text).trim().trim_matches(['"', '\'']).trim();
         let refused = |why: &str| format!("{} is not a time; {why}", gotext::quote(text));
         if let Some(ago) = before_now(&trimmed.to_lowercase()) {
             if trimmed.split(|next: char| !next.is_ascii_alphabetic()).any(|unit| unit == "M") {

@@ -101,7 +101,7 @@ pub fn display_url(url: &str) -> String {
 
 /// Without the blanks and quotes that environment files leave around a value.
 pub(crate) fn unquoted(text: &str) -> &str {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = usertext::strip_byte_order_mark(text).trim();
     ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
 }
 

@@ -70,7 +70,7 @@ impl PrefixQuota {
 /// Fails if a value has a number such as `10.000`, because in many countries the point separates thousands. A rate that
 /// is a JSON number is accepted, because programs print rates with three decimals.
 pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
-    let text = usertext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
+    let text = usertext::decode_text(value).map_err(LimitError::Encoding)?;
     let is_plain_rate = |field: &str| field.split_once(r#"_per_second""#).is_some_and(|(_, rest)| !rest.contains('"'));
     let fields = text.split(',').filter(|field| !is_plain_rate(field));
     for number in fields.flat_map(|field| field.split(|char: char| !char.is_ascii_digit() && char != '.')) {
@@ -92,7 +92,7 @@ pub fn check_numbers(value: &[u8]) -> Result<(), LimitError> {
 
 /// Fails if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
 pub fn check_lossless(value: &[u8]) -> Result<(), LimitError> {
-    let text = usertext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
+    let text = usertext::decode_text(value).map_err(LimitError::Encoding)?;
     // If the value is not an object, `Fields` reports the error.
     for (name, field) in serde_json::from_str::<Map<String, Value>>(&text).unwrap_or_default() {
         if text.matches(&format!("\"{name}\"")).count() > 1 {
@@ -118,7 +118,7 @@ impl Fields {
         if value.len() > VALUE_BYTES_MAX {
             return Err(LimitError::TooLong);
         }
-        let text = usertext::decode_text(value.to_vec()).map_err(LimitError::Encoding)?;
+        let text = usertext::decode_text(value).map_err(LimitError::Encoding)?;
         match serde_json::from_str(&text) {
             Ok(Value::Object(rest)) => Ok(Fields { rest, known: Vec::new() }),
             Ok(_) => Err(LimitError::NotAnObject { example, detail: String::new() }),

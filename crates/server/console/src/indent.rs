@@ -13,7 +13,7 @@ const COLUMN_MAX: usize = 100;
 
 /// `None` if the result would mean something else.
 pub fn indent(text: &str) -> Option<String> {
-    let (mark, text) = text.split_at(text.len() - text.trim_start_matches('\u{feff}').len());
+    let (mark, text) = text.split_at(text.len() - usertext::strip_byte_order_mark(text).len());
     let (mut levels, mut out) = (Levels::default(), String::new());
     let mut lines = text.split_inclusive('\n').peekable();
     while let Some(line) = lines.next() {

@@ -74,7 +74,7 @@ struct Mapping {
 fn read(text: &str) -> Result<(), ScanError> {
     // `None` stands for a sequence.
     let mut open: Vec<Option<Mapping>> = Vec::new();
-    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+    for event in Parser::new_from_str(usertext::strip_byte_order_mark(text)) {
         let (event, span) = event?;
         let is_node = matches!(
             event,

@@ -181,7 +181,7 @@ fn set(invocation: &Invocation, kind: &Kind) -> Result<(), Exit> {
 
 /// The value of a limit with the given fields changed.
 fn merge(old: Option<&KeyValue>, given: &Map<String, Value>) -> Result<Bytes, Exit> {
-    let parse = |old: &KeyValue| serde_json::from_str(&usertext::decode_text(old.value.to_vec()).ok()?).ok();
+    let parse = |old: &KeyValue| serde_json::from_str(&usertext::decode_text(&old.value).ok()?).ok();
     let invalid = || Exit::error("the stored limit is not a JSON object; delete it with 'limit remove' first");
     let mut fields: Map<String, Value> = old.map_or_else(|| Some(Map::new()), parse).ok_or_else(invalid)?;
     fields.extend(given.clone());

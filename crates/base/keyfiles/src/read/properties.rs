@@ -11,7 +11,7 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 pub fn read(bytes: Vec<u8>, sink: Sink<'_>) -> Result<u64> {
     let text =
         String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
-    let text = text.trim_start_matches(usertext::BYTE_ORDER_MARK).replace("\r\n", "\n");
+    let text = usertext::strip_byte_order_mark(&text).replace("\r\n", "\n");
     let mut lines = (1..).zip(text.split(['\n', '\r']).map(|line| line.trim_start_matches(BLANKS)));
     let mut entries = BTreeMap::new();
     let mut documents = 1;

@@ -48,8 +48,8 @@ impl Text {
         self.line += u64::from(is_first);
         let mut piece = self.decode(bytes, is_last)?;
         // Concatenated files have byte order marks in the middle, too.
-        while is_first && piece.starts_with(usertext::BYTE_ORDER_MARK) {
-            piece.remove(0);
+        if is_first {
+            piece.drain(..piece.len() - usertext::strip_byte_order_mark(&piece).len());
         }
         Ok(Some(if is_first && piece == END_OF_FILE { String::new() } else { piece }))
     }

@@ -162,7 +162,7 @@ pub(crate) fn load_roots(path: &Path) -> Result<Roots, SetupError> {
         (found, None) if !found.is_empty() => {
             let mut roots = Roots::new(found);
             let name_in = |line: &str| Some(line.trim().strip_prefix(crate::REVOKED_CA)?.trim().to_owned());
-            roots.revoked_names = pem::decode_text(&text).lines().filter_map(name_in).collect();
+            roots.revoked_names = usertext::decode_text_lossy(&text).lines().filter_map(name_in).collect();
             Ok(roots)
         }
         (_, None) => Err(SetupError(format!("{}: no certificate in the file", path.display()))),

@@ -39,8 +39,8 @@ impl Block {
 
 /// All complete blocks of a file. Invalid ones are ignored.
 pub(crate) fn blocks(file: &[u8]) -> Vec<Block> {
-    let text = decode_text(file);
-    let (mut rest, mut found) = (text.as_str(), Vec::new());
+    let text = usertext::decode_text_lossy(file);
+    let (mut rest, mut found) = (&*text, Vec::new());
     // An `END` belongs to the last `BEGIN` before it. Earlier ones have no `END`.
     while let Some((before, after)) = rest.split_once(END) {
         rest = after;
@@ -60,17 +60,6 @@ fn parse_block(label: &str, body: &str) -> Option<Block> {
     let encrypted = label == "ENCRYPTED PRIVATE KEY" || headers.clone().any(|line| line.contains("ENCRYPTED"));
     let data: String = body.lines().skip(headers.count()).flat_map(str::split_whitespace).collect();
     Some(Block { label: label.to_owned(), encrypted, der: BASE64.decode(data).ok()? })
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark, which some Windows shells write.
-pub(super) fn decode_text(file: &[u8]) -> String {
-    let order: fn([u8; 2]) -> u16 = match file {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(file).into_owned(),
-    };
-    let units: Vec<u16> = file.as_chunks().0.iter().map(|pair| order(*pair)).collect();
-    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]

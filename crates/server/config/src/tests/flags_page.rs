@@ -19,8 +19,8 @@ directory with such quotes in its name, it keeps using that directory.
 
 One variable has no flag: `GOMAXPROCS` sets the number of threads that serve clients. The default is one thread for each CPU.
 
-**Files.** A configuration file may be UTF-8 or UTF-16. The server reads only its first YAML document. Numbers may be in quotes, and
-durations may have a unit, such as `5s`.
+**Files.** A configuration file may be UTF-8, or UTF-16 with a byte order mark. The server reads only its first YAML document. Numbers may
+be in quotes, and durations may have a unit, such as `5s`.
 
 **Old names.** The command line also accepts the names from etcd 3.2 to 3.6, such as `--experimental-initial-corrupt-check`. The server
 then logs a warning with the current name. In variables and files, an old name works only if `--compat-version` names a release that had it.

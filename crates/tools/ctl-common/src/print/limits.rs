@@ -37,7 +37,7 @@ impl Printer {
 impl Limit {
     /// `None` if the value is no JSON object.
     fn fields(&self) -> Option<Map<String, Value>> {
-        let text = usertext::decode_text(self.value.to_vec()).ok()?;
+        let text = usertext::decode_text(&self.value).ok()?;
         serde_json::from_str(&text).ok()
     }
 

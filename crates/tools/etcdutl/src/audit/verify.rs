@@ -92,8 +92,12 @@ fn check_file(index: usize, file: impl Read, verifier: &mut Verifier) -> io::Res
             }
             _ => {}
         }
-        let text = line.strip_prefix("\u{feff}".as_bytes()).filter(|_| number == 1).unwrap_or(&line);
-        verifier.line((index, number), text);
+        let content = match number {
+            // A line that is not text stays as it is, so that the verifier reports it.
+            1 => str::from_utf8(&line).map_or(&line[..], |text| usertext::strip_byte_order_mark(text).as_bytes()),
+            _ => &line[..],
+        };
+        verifier.line((index, number), content);
     }
     Ok(())
 }

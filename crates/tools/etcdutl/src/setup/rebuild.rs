@@ -102,7 +102,7 @@ pub fn rebuild(path: &std::path::Path, fetched: &[Installed], now: UnixTime) -> 
 
 fn add_member(directory: &mut Directory, files: &Installed) -> Result<(), Exit> {
     let config = files.get(member_config::FILE).ok_or_else(|| Exit::error("a machine has no etcd.yml"))?;
-    let keys = member_config::keys(&usertext::decode_text(config.clone()).map_err(Exit::error)?)?;
+    let keys = member_config::keys(&usertext::decode_text(config).map_err(Exit::error)?)?;
     let name = keys.get("name").and_then(|name| name.as_str()).unwrap_or_default();
     let path = directory.files.root.join("members").join(names::member_directory(name)?);
     if path.exists() {

@@ -81,7 +81,7 @@ pub fn end_of(content: &[u8]) -> Option<i64> {
 }
 
 fn blocks(content: &[u8]) -> Vec<Pem> {
-    pem::parse_many(usertext::decode_text(content.to_vec()).unwrap_or_default()).unwrap_or_default()
+    pem::parse_many(usertext::decode_text(content).unwrap_or_default()).unwrap_or_default()
 }
 
 fn with_first<T>(content: &[u8], read: impl Fn(&X509Certificate<'_>) -> T) -> Option<T> {

@@ -99,7 +99,7 @@ fn read<T>(input: &mut impl BufRead, parse: impl Fn(&str) -> Result<T, Exit>) ->
         }
         let line = String::from_utf8(line)
             .map_err(|_| invalid("input is not UTF-8; write other bytes as \\xNN in double quotes".to_owned()))?;
-        let line = line.trim_start_matches(usertext::BYTE_ORDER_MARK).trim();
+        let line = usertext::strip_byte_order_mark(&line).trim();
         if line.is_empty() {
             return Ok(items);
         }
