@@ -11,6 +11,7 @@ mod certificate;
 mod error;
 mod files;
 mod handshake;
+pub mod pem;
 mod revocation;
 mod settings;
 mod signature;

@@ -1,6 +1,5 @@
 //! Loads certificates, keys and revocation lists.
 
-pub(crate) mod pem;
 pub(crate) mod reload;
 pub(crate) mod self_signed;
 
@@ -14,9 +13,9 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use crate::certificate::{Certificate, der, without_zeros};
 use crate::error::SetupError;
+use crate::pem::{self, Block};
 use crate::signature::private_key;
 use crate::verification::chain::Roots;
-use pem::Block;
 
 /// The largest accepted file. Bundles of authorities are much smaller.
 const FILE_BYTES_MAX: u64 = 16 << 20;

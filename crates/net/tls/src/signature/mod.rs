@@ -117,7 +117,7 @@ mod tests {
     use rustls::pki_types::CertificateDer;
 
     use super::*;
-    use crate::files::pem;
+    use crate::pem;
 
     /// Created by openssl.
     const CURVES: &[u8] = include_bytes!("../../tests/data/curves.pem");

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
     use crate::certificate::Certificate;
     use crate::error::CertError;
-    use crate::files::pem;
+    use crate::pem;
     use crate::signature::check_certificate;
 
     /// Self-signed certificates for each padding and digest, with keys of 1024, 1025, 1536 and 2047 bits. Created by

@@ -1,7 +1,6 @@
 //! Reads keys from files in all formats that etcd accepts, and signs and verifies with them.
 
 use super::Method;
-use super::pem::{self, Block};
 use crate::TokenOptionsError;
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
 use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef, SubjectPublicKeyInfoRef};
@@ -9,6 +8,7 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature as sig;
 use ring::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey};
+use tls::pem::{self, Block};
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 const EC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
@@ -166,10 +166,10 @@ fn verifier(method: Method, public: Vec<u8>) -> Option<Verifier> {
 
 /// The public key in a block, which holds the key itself or a certificate.
 fn spki(block: &Block, kind: ObjectIdentifier) -> Option<(Vec<u8>, Option<ObjectIdentifier>)> {
-    let key = match SubjectPublicKeyInfoRef::try_from(block.bytes.as_slice()) {
+    let key = match SubjectPublicKeyInfoRef::try_from(block.der.as_slice()) {
         Ok(key) => key,
         Err(_) => {
-            let (rest, certificate) = x509_parser::parse_x509_certificate(&block.bytes).ok()?;
+            let (rest, certificate) = x509_parser::parse_x509_certificate(&block.der).ok()?;
             let encoded = rest.is_empty().then_some(certificate.tbs_certificate.subject_pki.raw)?;
             SubjectPublicKeyInfoRef::try_from(encoded).ok()?
         }
@@ -182,7 +182,7 @@ fn spki(block: &Block, kind: ObjectIdentifier) -> Option<(Vec<u8>, Option<Object
 }
 
 fn rsa_private(method: Method, block: &Block) -> Option<Pair> {
-    let key = RsaKeyPair::from_der(&block.bytes).or_else(|_| RsaKeyPair::from_pkcs8(&block.bytes)).ok()?;
+    let key = RsaKeyPair::from_der(&block.der).or_else(|_| RsaKeyPair::from_pkcs8(&block.der)).ok()?;
     let encoding: &'static dyn sig::RsaEncoding = match method {
         Method::Rs256 => &sig::RSA_PKCS1_SHA256,
         Method::Rs384 => &sig::RSA_PKCS1_SHA384,
@@ -196,7 +196,7 @@ fn rsa_private(method: Method, block: &Block) -> Option<Pair> {
 }
 
 fn rsa_public(_method: Method, block: &Block) -> Option<Vec<u8>> {
-    if block.label == "RSA PUBLIC KEY" { Some(block.bytes.clone()) } else { spki(block, RSA).map(|(key, _)| key) }
+    if block.label == "RSA PUBLIC KEY" { Some(block.der.clone()) } else { spki(block, RSA).map(|(key, _)| key) }
 }
 
 fn curve_of(method: Method) -> ObjectIdentifier {
@@ -208,12 +208,12 @@ fn curve_of(method: Method) -> ObjectIdentifier {
 }
 
 fn ec_private(method: Method, block: &Block) -> Option<Pair> {
-    let wrapped = PrivateKeyInfoRef::try_from(block.bytes.as_slice()).ok();
+    let wrapped = PrivateKeyInfoRef::try_from(block.der.as_slice()).ok();
     if wrapped.as_ref().is_some_and(|key| key.algorithm.oid != EC) {
         return None;
     }
     let outer_curve = wrapped.as_ref().and_then(|key| key.algorithm.parameters_oid().ok());
-    let inner = wrapped.as_ref().map_or(block.bytes.as_slice(), |key| key.private_key.as_bytes());
+    let inner = wrapped.as_ref().map_or(block.der.as_slice(), |key| key.private_key.as_bytes());
     let key = sec1::EcPrivateKey::try_from(inner).ok()?;
     let inner_curve = key.parameters.and_then(|parameters| parameters.named_curve());
     if outer_curve.or(inner_curve)? != curve_of(method) {
@@ -239,7 +239,7 @@ fn ec_public(method: Method, block: &Block) -> Option<Vec<u8>> {
 }
 
 fn ed_private(_method: Method, block: &Block) -> Option<Pair> {
-    let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&block.bytes).ok()?;
+    let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&block.der).ok()?;
     Some(Pair { public: key.public_key().as_ref().to_vec(), signer: Signer::Ed25519(key) })
 }
 

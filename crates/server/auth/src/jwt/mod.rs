@@ -5,7 +5,6 @@
 
 mod keys;
 mod method;
-mod pem;
 #[cfg(test)]
 mod tests;
 

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cli::exit::Exit;
 use pem::{EncodeConfig, LineEnding, Pem};
+use tls::pem::{Block, blocks};
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::{X509Certificate, X509Name};
 
@@ -65,8 +66,8 @@ fn read(file: &Path) -> Result<Vec<TrustedCa>, Exit> {
     if !file.try_exists()? {
         return Ok(Vec::new());
     }
-    let blocks = pem::parse_many(files::read(file)?)
-        .map_err(|error| Exit::error(format!("{}: {error}; correct or delete it", file.display())))?;
+    let blocks: Result<Vec<Block>, _> = tls::pem::parse(files::read(file)?.as_bytes()).into_iter().collect();
+    let blocks = blocks.map_err(|error| Exit::error(format!("{}: {error}; correct or delete it", file.display())))?;
     Ok(blocks.iter().filter_map(parse).collect())
 }
 
@@ -80,27 +81,26 @@ pub fn end_of(content: &[u8]) -> Option<i64> {
     with_first(content, |certificate| certificate.validity().not_after.timestamp())
 }
 
-fn blocks(content: &[u8]) -> Vec<Pem> {
-    pem::parse_many(usertext::decode_text(content).unwrap_or_default()).unwrap_or_default()
-}
-
 fn with_first<T>(content: &[u8], read: impl Fn(&X509Certificate<'_>) -> T) -> Option<T> {
-    blocks(content).iter().find_map(|block| Some(read(&x509_parser::parse_x509_certificate(block.contents()).ok()?.1)))
+    blocks(content).iter().find_map(|block| Some(read(&x509_parser::parse_x509_certificate(&block.der).ok()?.1)))
 }
 
 fn common_name(name: &X509Name<'_>) -> String {
     name.iter_common_name().last().and_then(|name| name.as_str().ok()).unwrap_or_default().to_owned()
 }
 
-fn parse(block: &Pem) -> Option<TrustedCa> {
-    let (_, certificate) = x509_parser::parse_x509_certificate(block.contents()).ok()?;
+fn parse(block: &Block) -> Option<TrustedCa> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(&block.der).ok()?;
     let key_id = certificate.extensions().iter().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
         _ => None,
     });
     Some(TrustedCa {
         name: common_name(certificate.subject()),
-        pem: pem::encode_config(block, EncodeConfig::new().set_line_ending(LineEnding::LF)),
+        pem: pem::encode_config(
+            &Pem::new(&block.label, block.der.as_slice()),
+            EncodeConfig::new().set_line_ending(LineEnding::LF),
+        ),
         public_key: certificate.public_key().raw.to_vec(),
         key_id,
     })

@@ -18,7 +18,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// A PEM block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Block {
+pub struct Block {
     /// For example `CERTIFICATE`.
     pub label: String,
     /// Whether a passphrase is needed to read it.
@@ -37,24 +37,33 @@ impl Block {
     }
 }
 
-/// All complete blocks of a file. Invalid ones are ignored.
-pub(crate) fn blocks(file: &[u8]) -> Vec<Block> {
+/// A block whose `END` has another label, or whose content is not base64.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a PEM block is damaged")]
+pub struct DamagedBlock;
+
+/// All complete blocks of a file. Like Go, this skips the damaged ones.
+pub fn blocks(file: &[u8]) -> Vec<Block> {
+    parse(file).into_iter().flatten().collect()
+}
+
+/// All complete blocks of a file, and an error in place of each damaged one.
+pub fn parse(file: &[u8]) -> Vec<Result<Block, DamagedBlock>> {
     let text = usertext::decode_text_lossy(file);
     let (mut rest, mut found) = (&*text, Vec::new());
     // An `END` belongs to the last `BEGIN` before it. Earlier ones have no `END`.
     while let Some((before, after)) = rest.split_once(END) {
         rest = after;
         let Some((_, block)) = before.rsplit_once(BEGIN) else { continue };
-        let Some((label, body)) = block.split_once(DASHES) else { continue };
-        if let Some(end) = after.strip_prefix(label).and_then(|after| after.strip_prefix(DASHES)) {
-            rest = end;
-            found.extend(parse_block(label, body));
-        }
+        found.push(parse_block(block, after).ok_or(DamagedBlock));
     }
     found
 }
 
-fn parse_block(label: &str, body: &str) -> Option<Block> {
+/// Parses the text between `BEGIN` and `END`. The text after `END` must repeat the label.
+fn parse_block(block: &str, after_end: &str) -> Option<Block> {
+    let (label, body) = block.split_once(DASHES)?;
+    after_end.strip_prefix(label)?.strip_prefix(DASHES)?;
     let is_header = |line: &&str| line.contains(':') || line.trim().is_empty();
     let headers = body.lines().take_while(is_header);
     let encrypted = label == "ENCRYPTED PRIVATE KEY" || headers.clone().any(|line| line.contains("ENCRYPTED"));
@@ -101,6 +110,12 @@ mod tests {
         {
             assert_eq!(labels_and_contents(none.as_bytes()), [], "{none}");
         }
+    }
+
+    #[test]
+    fn damaged_blocks_are_reported() {
+        let file = [&ONE.replace("AQID", "A?ID"), ONE, &ONE.replace("END CERTIFICATE", "END KEY")].concat();
+        assert_eq!(Vec::from_iter(parse(file.as_bytes()).iter().map(Result::is_ok)), [false, true, false]);
     }
 
     #[test]
