@@ -131,7 +131,7 @@ impl Files {
     fn time_text(&self, at: SystemTime) -> String {
         let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
         let secs = i64::try_from(since.as_secs()).unwrap_or(i64::MAX);
-        let east = if self.settings.local_time { zone::offset(secs) } else { 0 };
+        let east = if self.settings.local_time { zone::offset_secs(at) } else { 0 };
         format!("{}.{:03}", gotext::format_date_time(secs + east).replace(':', "-"), since.subsec_millis())
     }
 
