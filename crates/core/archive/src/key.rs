@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use ring::{aead, hkdf, hmac};
 
 const KEY_BYTES: usize = 32;
@@ -29,7 +30,7 @@ impl Key {
         let raw =
             (!content.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())).then_some(content);
         [
-            from_hex(text),
+            HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok(),
             STANDARD_NO_PAD.decode(unpadded).ok(),
             URL_SAFE_NO_PAD.decode(unpadded).ok(),
             raw.map(Vec::from),
@@ -47,7 +48,7 @@ impl Key {
 
     /// Identifies the key in messages without revealing it.
     pub fn name(&self) -> String {
-        to_hex(&self.id())
+        HEXLOWER.encode(&self.id())
     }
 
     pub(crate) fn id(&self) -> [u8; ID_BYTES] {
@@ -69,15 +70,6 @@ impl std::fmt::Debug for Key {
     }
 }
 
-pub(crate) fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,7 +83,7 @@ mod tests {
             text.clone().into_bytes(),
             format!("\u{feff}{} \r\n", text.trim()).into_bytes(),
             format!("\"{}\"", URL_SAFE_NO_PAD.encode(key.0)).into_bytes(),
-            to_hex(&key.0).to_uppercase().into_bytes(),
+            HEXLOWER.encode(&key.0).to_uppercase().into_bytes(),
             key.0.to_vec(),
             utf16,
         ] {

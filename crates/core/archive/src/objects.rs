@@ -9,7 +9,7 @@ use ring::aead::Aad;
 
 use crate::error::{Error, Result};
 use crate::format::{self, Descriptor, Manifest, PieceHeader};
-use crate::key::{self, ID_BYTES, Key, SALT_BYTES};
+use crate::key::{ID_BYTES, Key, SALT_BYTES};
 use crate::store::{Listed, Store, StoreError};
 
 const MAGIC: &[u8; 4] = b"QARC";
@@ -98,7 +98,7 @@ impl Objects {
             (VERSION, PLAIN, Some(_)) => Err(Error::NotEncrypted),
             (VERSION, ENCRYPTED, key) if content.len() >= ID_BYTES + SALT_BYTES => {
                 let (id, salt) = (content.split_to(ID_BYTES), content.split_to(SALT_BYTES));
-                let needed = key::to_hex(&id);
+                let needed = data_encoding::HEXLOWER.encode(&id);
                 let Some(key) = key else { return Err(Error::KeyMissing { needed }) };
                 if key.id()[..] != id {
                     return Err(Error::WrongKey { needed, given: key.name() });

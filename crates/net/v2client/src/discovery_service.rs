@@ -153,7 +153,7 @@ impl DiscoveryService {
     async fn create_token(&self, size: i64) -> Result<String, String> {
         let random = ring::rand::generate::<[u8; TOKEN_LENGTH / 2]>(&SystemRandom::new());
         let random = random.map_err(|_| "the system gives no random numbers")?.expose();
-        let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        let token = data_encoding::HEXLOWER.encode(&random);
         if let Some(ttl) = self.token_ttl {
             let form = format!("dir=true&ttl={}", ttl.as_secs().max(1));
             self.put(&format!("/{token}?prevExist=false"), form).await?;

@@ -23,7 +23,7 @@ pub use passwords::{Login, Passwords};
 /// The first bytes of a token's hash. Log lines identify tokens by it without revealing them.
 pub fn fingerprint(token: &[u8]) -> String {
     use sha2::{Digest, Sha256};
-    Sha256::digest(token).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(&Sha256::digest(token)[..8])
 }
 
 /// The bcrypt cost for `--bcrypt-cost`: the default if bcrypt does not support the given one.

@@ -78,7 +78,7 @@ impl VerificationRules {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let text = data_encoding::HEXLOWER.encode(bytes);
     let short = text.trim_start_matches('0');
     if short.is_empty() { "0".to_owned() } else { short.to_owned() }
 }

@@ -29,6 +29,11 @@ pub fn escaped(bytes: &[u8]) -> String {
     bytes.split_inclusive(is_kept).map(part).collect()
 }
 
+/// Each byte as `\xNN`, for `--hex`.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect()
+}
+
 fn is_kept(byte: &u8) -> bool {
     matches!(byte, b'"' | b'\\' | b'\t')
 }

@@ -24,8 +24,7 @@ impl TextBuffer {
     /// A key or value.
     fn bytes(&mut self, bytes: &[u8]) {
         if self.hex {
-            let text: String = bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect();
-            self.line(text);
+            self.line(super::cell::hex(bytes));
         } else {
             self.line(bytes);
         }

@@ -81,7 +81,7 @@ pub(super) fn quota_text(row: &PrefixUsage) -> String {
 pub(super) fn prefix_text(prefix: &[u8], hex: bool) -> String {
     match prefix {
         [] => "(all keys)".to_owned(),
-        _ if hex => prefix.iter().map(|byte| format!("\\x{byte:02x}")).collect(),
+        _ if hex => cell::hex(prefix),
         _ => match cell::text(prefix) {
             text if text.contains(' ') && !text.starts_with('"') => format!("\"{text}\""),
             text => text,

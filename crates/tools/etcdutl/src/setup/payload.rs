@@ -101,7 +101,7 @@ fn continued(history: &str, files: &BTreeMap<String, Vec<u8>>) -> String {
 }
 
 pub fn digest(content: &[u8]) -> String {
-    Sha256::digest(content)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(&Sha256::digest(content)[..8])
 }
 
 #[cfg(test)]
