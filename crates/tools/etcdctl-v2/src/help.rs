@@ -30,19 +30,20 @@ pub fn help(path: &[&'static Command]) -> String {
     if !command.subcommands.is_empty() {
         let subs = command.subcommands.iter().map(|sub| (sub.name.to_owned(), sub.short.to_owned()));
         let help = is_program.then(|| ("help, h".to_owned(), "show the help of a command".to_owned()));
-        out.push_str(&format!("\nCOMMANDS:\n{}", columns(subs.chain(help).collect())));
+        out.push_str(&format!("\nCOMMANDS:\n{}", list(subs.chain(help))));
     }
     if !options.is_empty() {
         let title = if is_program { "GLOBAL OPTIONS" } else { "OPTIONS" };
         let shown = options.iter().filter(|flag| !flag.hidden).map(|flag| (head(flag), text(flag)));
-        out.push_str(&format!("\n{title}:\n{}", columns(shown.collect())));
+        out.push_str(&format!("\n{title}:\n{}", list(shown)));
     }
     out
 }
 
-fn columns(lines: Vec<(String, String)>) -> String {
-    let width = lines.iter().map(|(head, _)| head.len()).max().unwrap_or(0);
-    lines.iter().map(|(head, text)| format!("   {head:width$}  {text}\n")).collect()
+/// An indented list of names with their descriptions.
+fn list(entries: impl Iterator<Item = (String, String)>) -> String {
+    let rows: Vec<Vec<String>> = entries.map(|(head, text)| vec![format!("   {head}"), text]).collect();
+    ctl_common::print::columns(&rows)
 }
 
 /// `--recursive, -r` or `--ttl value`

@@ -6,7 +6,7 @@ use cli::print;
 use proto::quoratepb::PrefixUsage;
 use serde_json::{Map, Value, json};
 
-use super::usage::{columns, prefix_text, quota_text};
+use super::usage::{prefix_text, quota_text, with_header};
 use super::{Format, Printer, cell, table};
 
 const HEADER: [&str; 4] = ["KIND", "NAME", "LIMIT", "USED"];
@@ -24,7 +24,7 @@ impl Printer {
     pub fn print_limits(&self, limits: &[Limit]) -> Result<(), Exit> {
         let rows: Vec<_> = limits.iter().map(|limit| limit.cells(self.hex)).collect();
         match self.format {
-            Format::Simple => print(&columns(&HEADER, &rows)),
+            Format::Simple => print(&with_header(&HEADER, &rows)),
             Format::Table => print(&table::draw(&HEADER, &rows)),
             Format::Json => print(&format!("{}\n", limits.iter().map(Limit::to_json).collect::<Value>())),
             Format::Fields | Format::Protobuf => {

@@ -4,6 +4,7 @@
 
 mod auth;
 pub mod cell;
+mod columns;
 mod fields;
 mod files;
 mod json;
@@ -16,6 +17,7 @@ mod table;
 mod usage;
 
 pub use auth::AuthOutput;
+pub use columns::columns;
 pub use json::string as json_string;
 pub use limits::Limit;
 pub use services::ServiceView;

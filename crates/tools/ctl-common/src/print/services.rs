@@ -7,7 +7,7 @@ use proto::quoratepb::{ServiceChange, ServiceInstance, ServiceResponse};
 use registry::checker::UNCHECKED;
 use serde_json::{Map, Value, json};
 
-use super::usage::{columns, header_json};
+use super::usage::{header_json, with_header};
 use super::{Format, Printer, cell, lease_text, table};
 
 const HEADER: [&str; 6] = ["SERVICE", "ID", "ADDRESS", "STATUS", "TAGS", "NOTE"];
@@ -36,7 +36,7 @@ impl Printer {
             }
             (Format::Fields, _) => instances().map(fields).collect(),
             (Format::Table, _) => table::draw(&HEADER, &rows()),
-            (Format::Simple, ServiceView::List) => columns(&HEADER, &rows()),
+            (Format::Simple, ServiceView::List) => with_header(&HEADER, &rows()),
             (Format::Simple, ServiceView::Details) => instances().map(details).collect::<Vec<_>>().join("\n"),
             (Format::Simple, ServiceView::Events) => instances().map(event).collect(),
         })

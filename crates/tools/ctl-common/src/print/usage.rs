@@ -24,7 +24,7 @@ impl Printer {
             Format::Json => return print(&format!("{}\n", to_json(response))),
             Format::Protobuf => return write_stdout(&response.encode_to_vec()),
             Format::Fields => return Err(Exit::bad_feature("fields not supported as output format")),
-            Format::Simple => columns,
+            Format::Simple => with_header,
             Format::Table => table::draw,
         };
         let rows: Vec<&PrefixUsage> = response.total.iter().chain(in_tree_order(&response.prefixes)).collect();
@@ -108,20 +108,11 @@ fn writes_per_second(row: &PrefixUsage, window_ms: i64) -> Option<f64> {
     (window_ms > 0).then(|| row.writes as f64 * 1000.0 / window_ms as f64)
 }
 
-/// Plain columns: texts are aligned to the left, numbers to the right.
-pub(super) fn columns(header: &[&str], rows: &[Vec<String>]) -> String {
-    let header: Vec<String> = header.iter().map(ToString::to_string).collect();
-    let lines = || std::iter::once(&header).chain(rows);
-    let width = |column: usize| lines().map(|cells| cell::width(&cells[column])).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..header.len()).map(width).collect();
-    let line = |cells: &Vec<String>| {
-        let padded = cells.iter().zip(&widths).zip(&header).map(|((text, width), title)| {
-            let padding = cell::padding(text, *width);
-            if NUMBERS.contains(&title.as_str()) { padding + text } else { format!("{text}{padding}") }
-        });
-        format!("{}\n", padded.collect::<Vec<_>>().join("  ").trim_end())
-    };
-    lines().map(line).collect()
+/// Plain columns below a header: texts are aligned to the left, numbers to the right.
+pub(super) fn with_header(header: &[&str], rows: &[Vec<String>]) -> String {
+    let mut lines = rows.to_vec();
+    lines.insert(0, header.iter().map(ToString::to_string).collect());
+    super::columns::aligned(&lines, |column| NUMBERS.contains(&header[column]))
 }
 
 /// Unlike in etcd's own responses, zeros are not omitted, and a prefix is text as well as base64.
@@ -173,6 +164,6 @@ b/y/             2    60 B         0         0
 a/               2   800 B         0         0
 "a/\x1b[2J/"     2   700 B         0         0
 "#;
-        assert_eq!(columns(&HEADER, &cells), expected[1..]);
+        assert_eq!(with_header(&HEADER, &cells), expected[1..]);
     }
 }

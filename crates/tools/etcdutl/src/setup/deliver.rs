@@ -177,7 +177,7 @@ pub fn lines(machines: &[Machine], report: &Report) -> String {
         let text = outcome.clone().unwrap_or_else(|why| format!("FAILED: {why}"));
         vec![machine.name.clone(), machine.host.clone(), text]
     };
-    machines::columns(&Vec::from_iter(machines.iter().zip(report).map(row)))
+    ctl_common::print::columns(&Vec::from_iter(machines.iter().zip(report).map(row)))
 }
 
 /// Files that the machines have checked, and not installed yet.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cli::exit::{ERROR, Exit};
 use cli::{Command, Invocation, PositionalArgs, print};
+use ctl_common::print::columns;
 use proto::quoratepb::MemberReadiness;
 use tls::UnixTime;
 
@@ -12,7 +13,7 @@ use super::certificates::DAY_SECS;
 use super::deliver::{self, ALLOW_INVALID};
 use super::directory::Directory;
 use super::live::Live;
-use super::machines::{self, Access, Machine, Obstacle, SSH_USER, Service, Step, columns};
+use super::machines::{self, Access, Machine, Obstacle, SSH_USER, Service, Step};
 use super::names::ROOT;
 use super::payload::Payload;
 use super::restore::record;

@@ -240,13 +240,3 @@ pub fn fetch_installed(host: &str, user: &str) -> Result<BTreeMap<String, Vec<u8
     let names = names.lines().filter(|name| !name.contains('/') && !name.starts_with('.'));
     names.map(|name| Ok((name.to_owned(), session.call("get_installed", &[name])?))).collect()
 }
-
-/// Lines in which the cells of each column begin at the same place.
-pub fn columns(rows: &[Vec<String>]) -> String {
-    let width = |column: usize| rows.iter().filter(|row| column + 1 < row.len()).map(|row| row[column].len()).max();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}  ", width(column).unwrap_or(0)));
-        cells.collect::<String>().trim_end().to_owned() + "\n"
-    };
-    rows.iter().map(line).collect()
-}

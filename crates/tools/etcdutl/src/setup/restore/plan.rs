@@ -182,7 +182,7 @@ impl<'a> Plan<'a> {
         rows.extend(has_old_data.then(|| ("Old data", format!("stays on each machine, in {aside}"))));
         rows.extend(self.draft.archive.as_ref().map(|url| ("New archive", archivestore::display_url(url))));
         let rows: Vec<Vec<String>> = rows.into_iter().map(|(label, text)| vec![format!("{label}:"), text]).collect();
-        Ok(crate::setup::machines::columns(&rows))
+        Ok(ctl_common::print::columns(&rows))
     }
 
     /// Returns the highest revision that the old cluster is known to have had.
