@@ -1,10 +1,11 @@
-//! Parses and formats text like Go's standard library: quoted strings, numbers, durations, times and URLs. etcd's users
-//! and their scripts know these formats and error messages.
+//! Parses and formats text like Go's libraries: quoted strings, numbers, sizes, durations, times, flags and URLs. etcd's
+//! users and their scripts know these formats and error messages.
 //!
-//! The server's flags and the command-line tools share these functions. The crate knows no flag and no command, and
-//! depends only on `jiff`, for the calendar.
+//! The server's flags and the command-line tools share these functions. The crate knows no flag and no command. Rules
+//! that are not Go's belong in `usertext`.
 
 mod duration;
+mod flag;
 mod io;
 mod json;
 mod number;
@@ -15,6 +16,7 @@ mod time;
 mod url;
 
 pub use duration::{format_duration, parse_duration};
+pub use flag::FlagArgument;
 pub use io::io_error_text;
 pub use json::{is_unsafe_in_html, is_unsafe_in_script, push_json_string};
 pub use number::{NumberError, parse_bool, parse_int, parse_uint};

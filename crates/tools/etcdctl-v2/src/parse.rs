@@ -2,6 +2,7 @@
 //! precede the command, and its own flags may be anywhere after it.
 
 use cli::{Command, Flag, FlagType, HELP, HELP_FLAG, Invocation, Program, TypedFlag, Values, flag_text};
+use gotext::FlagArgument;
 
 use crate::commands::watch::EXEC_WATCH;
 
@@ -75,19 +76,16 @@ fn first_word(
         if text == "--" {
             return Ok(rest.next().map(|arg| String::from_utf8_lossy(&arg).into_owned()));
         }
-        if !is_flag(&text) {
-            return Ok(Some(text));
-        }
-        if !set_flag(flags, values, &text, rest)? {
-            return Err(unknown(&text));
+        match FlagArgument::scan(&text).map_err(ParseError::Flag)? {
+            Some(given) => set_flag(flags, values, given, rest)?,
+            None => return Ok(Some(text)),
         }
     }
     Ok(None)
 }
 
-/// Whether this is one or two dashes, a name that begins with a letter, and perhaps `=` and a value.
-fn is_like_flag(text: &str) -> bool {
-    let name = name_of(text).split('=').next().unwrap_or_default();
+/// Whether this is a letter, followed by letters, digits and dashes.
+fn is_like_flag_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
@@ -111,18 +109,18 @@ fn parse_command(
             args.extend(rest);
             break;
         }
-        if !is_flag(&text) {
-            args.push(arg);
-            continue;
-        }
         let expects_value = !args.is_empty() && args.len() < named;
-        let is_known = flags.iter().any(|flag| has_name(flag, name_of(&text).split('=').next().unwrap_or_default()));
+        let is_known = |name: &str| flags.iter().any(|flag| has_name(flag, name));
         // In `set k -tll=5`, a mistyped flag would replace the key's value. `exec-watch` passes flags on to its command.
-        let is_mistyped = is_like_flag(&text) && command.name != EXEC_WATCH.name;
-        if expects_value && !is_known && !is_mistyped {
-            args.push(arg);
-        } else if !set_flag(&flags, &mut values, &flag_text(arg).map_err(ParseError::Flag)?, &mut rest)? {
-            return Err(unknown(&text));
+        let is_mistyped = |name: &str| is_like_flag_name(name) && command.name != EXEC_WATCH.name;
+        match FlagArgument::scan(&text) {
+            Ok(Some(given)) if !expects_value || is_known(given.name) || is_mistyped(given.name) => {
+                // Unlike other arguments, a flag must be UTF-8.
+                flag_text(arg).map_err(ParseError::Flag)?;
+                set_flag(&flags, &mut values, given, &mut rest)?;
+            }
+            Err(bad_syntax) if !expects_value => return Err(ParseError::Flag(bad_syntax)),
+            _ => args.push(arg),
         }
     }
     if values.get(HELP) {
@@ -131,48 +129,20 @@ fn parse_command(
     Ok(CommandLine::Run(Invocation { program, path, flags: values, args, before_dash }))
 }
 
-fn is_flag(text: &str) -> bool {
-    text.len() > 1 && text.starts_with('-')
-}
-
-fn unknown(text: &str) -> ParseError {
-    ParseError::Flag(format!("flag provided but not defined: -{}", name_of(text).split('=').next().unwrap_or_default()))
-}
-
-fn name_of(text: &str) -> &str {
-    text.strip_prefix("--").or_else(|| text.strip_prefix('-')).unwrap_or(text)
-}
-
-/// Sets a flag to its value, which may be the next argument. Returns false if it is not one of `flags`.
+/// Sets one of `flags` to its value, which may be the next argument.
 fn set_flag(
     flags: &[&'static Flag],
     values: &mut Values,
-    text: &str,
+    given: FlagArgument<'_>,
     rest: &mut Arguments,
-) -> Result<bool, ParseError> {
-    let name = name_of(text);
-    if name.starts_with(['-', '=']) {
-        return Err(ParseError::Flag(format!("bad flag syntax: {text}")));
-    }
-    let (name, value) = match name.split_once('=') {
-        Some((name, value)) => (name, Some(value.to_owned())),
-        None => (name, None),
-    };
-    let Some(flag) = flags.iter().find(|flag| has_name(flag, name)) else { return Ok(false) };
-    let value = match value {
-        Some(value) => value,
-        None if flag.kind == FlagType::Bool => "true".to_owned(),
-        None => match rest.next() {
-            Some(value) => flag_text(value).map_err(ParseError::Flag)?,
-            None => return Err(ParseError::Flag(format!("flag needs an argument: -{name}"))),
-        },
-    };
-    values.add(flag, &value).map_err(|why| {
-        let kind = if flag.kind == FlagType::Bool { "boolean value" } else { "value" };
-        let why = if why.ends_with("value out of range") { "value out of range" } else { "parse error" };
-        ParseError::Flag(format!("invalid {kind} {} for flag -{name}: {why}", gotext::quote(&value)))
-    })?;
-    Ok(true)
+) -> Result<(), ParseError> {
+    let flag = flags.iter().find(|flag| has_name(flag, given.name));
+    let flag = flag.ok_or_else(|| ParseError::Flag(given.undefined()))?;
+    let next = || rest.next().map(flag_text).transpose();
+    let go_reason =
+        |why: String| if why.ends_with("value out of range") { "value out of range" } else { "parse error" };
+    let set = |value: &str| values.add(flag, value).map_err(go_reason);
+    given.apply(flag.kind == FlagType::Bool, next, set).map_err(ParseError::Flag)
 }
 
 /// Whether this is the long or the short name of a flag.

@@ -68,7 +68,7 @@ fn errors_equal_those_of_go() {
         text("set --ttl 99999999999999999999 k v"),
         "invalid value \"99999999999999999999\" for flag -ttl: value out of range"
     );
-    assert_eq!(text("ls -r=maybe"), "invalid boolean value \"maybe\" for flag -r: parse error");
+    assert_eq!(text("ls -r=maybe"), "invalid boolean value \"maybe\" for -r: parse error");
     assert_eq!(text("get k --timeout"), "flag provided but not defined: -timeout");
     assert_eq!(text("--timeout"), "flag needs an argument: -timeout");
     assert_eq!(text("set ---x"), "bad flag syntax: ---x");
