@@ -1,13 +1,23 @@
 //! Connections through HTTP and SOCKS proxies.
 
+use std::error::Error;
 use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use futures_util::TryFutureExt;
+use futures_util::future::BoxFuture;
+use http::Uri;
+use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, Join, ReadBuf, ReadHalf, WriteHalf};
+use tower::{ServiceExt, service_fn};
 
 use crate::{DialError, Duplex, OutboundProxy, ProxyProtocol, connect_tcp};
 
-/// The maximum size of a proxy's response to `CONNECT`.
-const PROXY_HEAD_BYTES_MAX: usize = 16 << 10;
+type BoxError = Box<dyn Error + Send + Sync>;
+/// A connection to a proxy during the handshake.
+type ToProxy = TokioIo<Join<ByteByByte<ReadHalf<Box<dyn Duplex>>>, WriteHalf<Box<dyn Duplex>>>>;
 
 impl OutboundProxy {
     /// Opens a TCP connection to the proxy itself.
@@ -17,10 +27,40 @@ impl OutboundProxy {
 
     /// Turns a connection to the proxy into one to the host. The proxy resolves the host's name.
     pub async fn tunnel(&self, io: Box<dyn Duplex>, host: &str, port: u16) -> Result<Box<dyn Duplex>, DialError> {
-        match self.protocol {
-            ProxyProtocol::Socks5 => socks_tunnel(io, self, host, port).await,
-            ProxyProtocol::Http | ProxyProtocol::Https => http_tunnel(io, self, host, port).await,
+        let destination = join_host_port(host, port);
+        let (reader, writer) = tokio::io::split(io);
+        let io = TokioIo::new(tokio::io::join(ByteByByte(reader), writer));
+        let failed = |error: BoxError| {
+            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+            DialError::of_proxy(format!("{self} did not connect to {destination}: {error}{cause}"))
+        };
+        let handshake = self.handshake(io, &destination).map_err(failed)?;
+        let (ByteByByte(reader), writer) = handshake.await.map_err(failed)?.into_inner().into_inner();
+        Ok(reader.unsplit(writer))
+    }
+
+    /// Prepares the request for a connection to `host:port`.
+    fn handshake(
+        &self,
+        io: ToProxy,
+        destination: &str,
+    ) -> Result<BoxFuture<'static, Result<ToProxy, BoxError>>, BoxError> {
+        let destination: Uri = format!("http://{destination}").parse()?;
+        // The library wants to open the connection itself. It gets the open one, so it needs no address of the proxy.
+        let mut io = Some(io);
+        let connected = service_fn(move |_: Uri| std::future::ready(io.take().ok_or(io::Error::other("it is in use"))));
+        if self.protocol == ProxyProtocol::Socks5 {
+            let mut socks = SocksV5::new(Uri::default(), connected);
+            if let Some((name, password)) = self.user.clone() {
+                socks = socks.with_auth(name, password);
+            }
+            return Ok(Box::pin(socks.oneshot(destination).err_into::<BoxError>()));
         }
+        let mut tunnel = Tunnel::new(Uri::default(), connected);
+        if let Some(authorization) = self.authorization() {
+            tunnel = tunnel.with_auth(authorization.try_into()?);
+        }
+        Ok(Box::pin(tunnel.oneshot(destination).err_into::<BoxError>()))
     }
 }
 
@@ -29,113 +69,36 @@ pub fn join_host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn io_error(why: &io::Error) -> DialError {
-    DialError::of_proxy(gotext::io_error_text(why))
-}
+/// Reads one byte at a time. The library drops whatever it reads beyond the proxy's response, and a server of HTTP/2 may
+/// send its preface right behind that.
+struct ByteByByte<R>(R);
 
-/// Requests a connection to the destination from an HTTP proxy (`CONNECT`).
-async fn http_tunnel(
-    mut io: Box<dyn Duplex>,
-    proxy: &OutboundProxy,
-    host: &str,
-    port: u16,
-) -> Result<Box<dyn Duplex>, DialError> {
-    let authority = join_host_port(host, port);
-    let mut head = format!("CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n");
-    if let Some(authorization) = proxy.authorization() {
-        head.push_str(&format!("Proxy-Authorization: {authorization}\r\n"));
+impl<R: AsyncRead + Unpin> AsyncRead for ByteByByte<R> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let mut byte = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(1)));
+        ready!(Pin::new(&mut self.0).poll_read(cx, &mut byte))?;
+        let count = byte.filled().len();
+        buffer.advance(count);
+        Poll::Ready(Ok(()))
     }
-    head.push_str("\r\n");
-    io.write_all(head.as_bytes()).await.map_err(|why| io_error(&why))?;
-    let mut received = Vec::new();
-    // Reads single bytes, because a server of HTTP/2 may send its preface right behind the response.
-    while !received.ends_with(b"\r\n\r\n") {
-        if received.len() >= PROXY_HEAD_BYTES_MAX
-            || (&mut io).take(1).read_buf(&mut received).await.map_err(|why| io_error(&why))? == 0
-        {
-            return Err(DialError::of_proxy(format!("{proxy} sent no response to CONNECT")));
-        }
-    }
-    let mut headers = [httparse::EMPTY_HEADER; 64];
-    let mut response = httparse::Response::new(&mut headers);
-    match (response.parse(&received), response.code) {
-        (Ok(_), Some(200..=299)) => Ok(io),
-        (Ok(_), Some(code)) => Err(DialError::of_proxy(format!(
-            "{proxy} refused CONNECT {authority}: {code} {}",
-            response.reason.unwrap_or_default()
-        ))),
-        _ => Err(DialError::of_proxy(format!("{proxy} sent an invalid response to CONNECT"))),
-    }
-}
-
-/// Requests a connection to the destination from a SOCKS proxy (RFC 1928, 1929).
-async fn socks_tunnel(
-    mut io: Box<dyn Duplex>,
-    proxy: &OutboundProxy,
-    host: &str,
-    port: u16,
-) -> Result<Box<dyn Duplex>, DialError> {
-    const NO_AUTHENTICATION: u8 = 0;
-    const PASSWORD: u8 = 2;
-    let refused = |what: &str| DialError::of_proxy(format!("{proxy} {what}"));
-    let exchange = async {
-        let method = if proxy.user.is_some() { PASSWORD } else { NO_AUTHENTICATION };
-        io.write_all(&[5, 1, method]).await?;
-        let mut chosen = [0; 2];
-        io.read_exact(&mut chosen).await?;
-        if chosen != [5, method] {
-            return Ok(Err(refused("requires a different authentication method")));
-        }
-        if let Some((name, password)) = &proxy.user {
-            io.write_all(&[&[1], &*length_prefixed(name), &*length_prefixed(password)].concat()).await?;
-            io.read_exact(&mut chosen).await?;
-            if chosen[1] != 0 {
-                return Ok(Err(refused("refused the user name or password")));
-            }
-        }
-        io.write_all(&[&[5, 1, 0, 3], &*length_prefixed(host), &port.to_be_bytes()].concat()).await?;
-        let mut head = [0; 4];
-        io.read_exact(&mut head).await?;
-        if head[1] != 0 {
-            return Ok(Err(refused(&format!(
-                "refused the connection to {} (code {})",
-                join_host_port(host, port),
-                head[1]
-            ))));
-        }
-        let length = match head[3] {
-            1 => 4,
-            4 => 16,
-            _ => usize::from(io.read_u8().await?),
-        };
-        io.read_exact(&mut vec![0; length + 2]).await?;
-        io::Result::Ok(Ok(()))
-    };
-    exchange.await.map_err(|why| io_error(&why))??;
-    Ok(io)
-}
-
-/// A text after its length, which is a single byte. Texts are truncated to 255 bytes.
-fn length_prefixed(text: &str) -> Vec<u8> {
-    let bytes = &text.as_bytes()[..text.len().min(255)];
-    let mut prefixed = vec![u8::try_from(bytes.len()).unwrap_or(u8::MAX)];
-    prefixed.extend_from_slice(bytes);
-    prefixed
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::duplex;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;
 
-    /// Simulates a proxy, which expects the first bytes of each pair and responds with the second.
-    async fn simulate_proxy(script: &[(&[u8], &[u8])], proxy: &str) -> Result<(), String> {
+    /// Simulates a proxy, which expects the first bytes of each pair and responds with the second. Returns what
+    /// then arrives through the tunnel.
+    async fn simulate_proxy(script: &[(&[u8], &[u8])], proxy: &str) -> Result<String, String> {
         let (client, mut server) = duplex(1024);
         let proxy = OutboundProxy::parse(proxy).unwrap();
         let connecting = async {
-            let reached = proxy.tunnel(Box::new(client), "h.test", 443).await;
-            reached.map(drop).map_err(|why| why.to_string())
+            let mut tunnel = proxy.tunnel(Box::new(client), "h.test", 443).await.map_err(|why| why.to_string())?;
+            let mut received = String::new();
+            tunnel.read_to_string(&mut received).await.unwrap();
+            Ok(received)
         };
         let responding = async {
             for (expected, response) in script {
@@ -152,30 +115,33 @@ mod tests {
     #[tokio::test]
     async fn socks_proxies_connect_by_name() {
         let connect = b"\x05\x01\x00\x03\x06h.test\x01\xbb";
-        let done: &[u8] = &[5, 0, 0, 3, 1, b'x', 0, 1];
-        assert_eq!(simulate_proxy(&[(&[5, 1, 0], &[5, 0]), (connect, done)], "socks5://p").await, Ok(()));
+        let done: &[u8] = b"\x05\x00\x00\x03\x01x\x00\x01early";
+        assert_eq!(simulate_proxy(&[(&[5, 1, 0], &[5, 0]), (connect, done)], "socks5://p").await.unwrap(), "early");
         let login: &[(&[u8], &[u8])] = &[(&[5, 1, 2], &[5, 2]), (b"\x01\x02me\x01x", &[1, 0]), (connect, done)];
-        assert_eq!(simulate_proxy(login, "socks5://me:x@p").await, Ok(()));
-        let refused = simulate_proxy(&[(&[5, 1, 0], &[5, 0]), (connect, &[5, 2, 0, 1])], "socks5://p").await;
-        assert_eq!(refused.unwrap_err(), "socks5://p:1080 refused the connection to h.test:443 (code 2)");
-        assert!(
-            simulate_proxy(&[(&[5, 1, 0], &[5, 255])], "socks5://p")
-                .await
-                .unwrap_err()
-                .contains("a different authentication method")
+        assert_eq!(simulate_proxy(login, "socks5://me:x@p").await.unwrap(), "early");
+        let refusal = [5, 2, 0, 1, 0, 0, 0, 0, 0, 0];
+        let refused = simulate_proxy(&[(&[5, 1, 0], &[5, 0]), (connect, &refusal)], "socks5://p").await;
+        assert_eq!(
+            refused.unwrap_err(),
+            "socks5://p:1080 did not connect to h.test:443: SOCKS error: connection not allowed"
         );
+        let no_method = simulate_proxy(&[(&[5, 1, 0], &[5, 255])], "socks5://p").await;
+        assert!(no_method.unwrap_err().contains("authentication"));
     }
 
     #[tokio::test]
     async fn http_proxies_open_tunnels() {
-        let connect_request = b"CONNECT h.test:443 HTTP/1.1\r\nHost: h.test:443\r\n\r\n";
-        assert_eq!(simulate_proxy(&[(connect_request, b"HTTP/1.0 200 OK\r\nVia: x\r\n\r\n")], "p").await, Ok(()));
+        let connect = b"CONNECT h.test:443 HTTP/1.1\r\nHost: h.test:443\r\n\r\n";
+        let opened = simulate_proxy(&[(connect, b"HTTP/1.0 200 OK\r\nVia: x\r\n\r\nearly")], "p").await;
+        assert_eq!(opened.unwrap(), "early");
         for (response, why) in [
-            (&b"HTTP/1.1 403 Forbidden\r\n\r\n"[..], "http://p:80 refused CONNECT h.test:443: 403 Forbidden"),
-            (b"junk\r\n\r\n", "http://p:80 sent an invalid response to CONNECT"),
-            (b"HTTP/1.1 200", "http://p:80 sent no response to CONNECT"),
+            (&b"HTTP/1.1 403 Forbidden\r\n\r\n"[..], "unsuccessful"),
+            (b"HTTP/1.1 407 Who\r\n\r\n", "proxy authorization required"),
+            (b"junk\r\n\r\n", "unsuccessful"),
+            (b"HTTP/1.1 200", "unexpected end of file"),
         ] {
-            assert_eq!(simulate_proxy(&[(connect_request, response)], "p").await, Err(why.to_owned()));
+            let error = simulate_proxy(&[(connect, response)], "p").await.unwrap_err();
+            assert_eq!(error, format!("http://p:80 did not connect to h.test:443: tunnel error: {why}"));
         }
     }
 }
