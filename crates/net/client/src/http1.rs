@@ -1,41 +1,18 @@
-//! HTTP/1 requests to members, each over its own connection. Errors have the text of Go's `net/http`.
+//! HTTP/1 requests to members, each over its own connection.
 
 use bytes::Bytes;
 use gotext::Url;
 use http::{Request, Response};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use netio::{DialError, Duplex};
+pub use netio::http1::Fault;
+use netio::http1::{Destination, Dialer, Timeouts, read_body, send_once};
 use tls::Connector;
 
-use crate::client::BoxFuture;
+use crate::https_proxy;
 
 /// The largest response body that is accepted.
 const BODY_BYTES_MAX: usize = 1 << 30;
-
-/// Why a request failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    pub text: String,
-    /// Whether the server may have received the request.
-    pub sent: bool,
-    /// Whether it is a network error, not a protocol error.
-    pub of_network: bool,
-}
-
-impl Fault {
-    /// A request that was not sent.
-    pub fn unsent(text: impl ToString) -> Fault {
-        Fault { text: text.to_string(), sent: false, of_network: false }
-    }
-
-    /// A request that the server received.
-    pub fn answered(text: impl ToString) -> Fault {
-        Fault { text: text.to_string(), sent: true, of_network: false }
-    }
-}
 
 /// Creates the TLS configuration for HTTP/1. Returns `None` if neither the caller (`is_wanted`) nor the scheme of an
 /// endpoint asks for TLS.
@@ -56,36 +33,10 @@ pub async fn send(
     tls: Option<&Connector>,
     request: Request<Full<Bytes>>,
 ) -> Result<Response<Incoming>, Fault> {
-    boxed_exchange(url, tls, request).await
-}
-
-/// Boxed, so that TLS and HTTP are not compiled again in each crate that awaits a request.
-fn boxed_exchange<'a>(
-    url: &'a Url,
-    tls: Option<&'a Connector>,
-    request: Request<Full<Bytes>>,
-) -> BoxFuture<'a, Result<Response<Incoming>, Fault>> {
-    Box::pin(exchange(url, tls, request))
-}
-
-async fn exchange(
-    url: &Url,
-    tls: Option<&Connector>,
-    request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, Fault> {
-    let plain = dial(url).await.map_err(|error| Fault { text: error.to_string(), sent: false, of_network: true })?;
-    let stream = match tls.filter(|_| url.is_tls()) {
-        Some(connector) => {
-            let host = if url.socket_path().is_some() { "localhost" } else { &url.authority };
-            let secured = connector.connect(host, plain).await;
-            Box::new(secured.map_err(|error| Fault::unsent(error.to_string()))?)
-        }
-        None => plain,
-    };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| broken(&error))?;
-    // The task ends with the response, or with the runtime.
-    tokio::spawn(connection);
-    sender.send_request(request).await.map_err(|error| broken(&error))
+    let destination = Destination::of_url(url)?;
+    let proxy_policy = https_proxy::policy_for(&destination);
+    send_once(Dialer { connector: tls.cloned(), proxy_policy, timeouts: Timeouts::default() }, destination, request)
+        .await
 }
 
 /// Gets `path` from an endpoint. An endpoint without a scheme uses TLS if `tls` is set.
@@ -100,32 +51,5 @@ pub async fn page(endpoint: &str, path: &str, tls: Option<&Connector>) -> Result
 
 /// Reads the complete body of a response.
 pub async fn body(response: Incoming) -> Result<Bytes, Fault> {
-    let body = Limited::new(response, BODY_BYTES_MAX).collect().await.map_err(|error| {
-        match error.downcast_ref::<hyper::Error>() {
-            Some(error) => broken(error),
-            None => Fault { of_network: false, text: "the answer is too long".to_owned(), sent: true },
-        }
-    })?;
-    Ok(body.to_bytes())
-}
-
-async fn dial(url: &Url) -> Result<Box<dyn Duplex>, DialError> {
-    if let Some(path) = url.socket_path() {
-        return Ok(Box::new(netio::connect_unix(&path).await?));
-    }
-    let address = crate::dial::with_port(&url.authority, url.is_tls());
-    if url.is_tls() {
-        return crate::https_proxy::connect(&address).await;
-    }
-    Ok(Box::new(netio::connect_tcp(&address, None).await?))
-}
-
-fn broken(error: &hyper::Error) -> Fault {
-    let source = std::error::Error::source(error).and_then(|source| source.downcast_ref::<std::io::Error>());
-    let text = match source {
-        Some(source) => tls::error_text(source),
-        None if error.is_incomplete_message() || error.is_closed() || error.is_canceled() => "EOF".to_owned(),
-        None => error.to_string(),
-    };
-    Fault { of_network: text.starts_with("read: "), text, sent: true }
+    read_body(response, BODY_BYTES_MAX).await
 }

@@ -2,7 +2,8 @@
 
 use std::sync::OnceLock;
 
-use netio::{DialError, Duplex, OutboundProxy, ProxyEnvironment};
+use netio::http1::Destination;
+use netio::{DialError, Duplex, OutboundProxy, ProxyEnvironment, ProxyPolicy, ProxyProtocol};
 
 static ENVIRONMENT: OnceLock<ProxyEnvironment> = OnceLock::new();
 
@@ -20,6 +21,17 @@ pub(crate) async fn connect(address: &str) -> Result<Box<dyn Duplex>, DialError>
     // Go's gRPC library uses no TLS with the proxy itself, so people write `https://` for proxies that have none.
     let tunnel = async { proxy.tunnel(proxy.connect().await?, host, port).await };
     tunnel.await.map_err(|why| DialError::of_proxy(format!("proxyconnect tcp: {why}")))
+}
+
+/// The proxy for a request of HTTP/1. As in [`connect`], there is no TLS with the proxy itself.
+pub(crate) fn policy_for(destination: &Destination) -> ProxyPolicy {
+    let environment = ENVIRONMENT.get().filter(|_| destination.tls);
+    let proxy = environment.and_then(|environment| environment.https_proxy_for(&destination.host, destination.port));
+    let Some(mut proxy) = proxy.cloned() else { return ProxyPolicy::Direct };
+    if proxy.protocol == ProxyProtocol::Https {
+        proxy.protocol = ProxyProtocol::Http;
+    }
+    ProxyPolicy::Always(proxy)
 }
 
 pub(crate) fn applies_to(address: &str) -> bool {

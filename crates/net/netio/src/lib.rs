@@ -1,8 +1,9 @@
 //! Connections as streams of bytes: how they are opened and accepted, and when they time out.
 //!
-//! Apart from the handshakes with proxies, this crate reads and writes no protocol above TLS.
+//! Above TLS, this crate knows only the handshakes with proxies and the client side of HTTP/1.
 
 mod dial;
+pub mod http1;
 mod no_proxy;
 mod outbound_proxy;
 mod stream;

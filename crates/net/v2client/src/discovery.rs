@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Uri;
+use netio::http1::{HttpClient, Timeouts};
 use netio::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
 use tokio::time::sleep;
 
-use crate::http_client::{HttpClient, Timeouts};
 use crate::keys_client::{KEY_EXISTS, KeyResponse, KeysClient, KeysError, Node};
 
 /// The delay doubles at most this often.

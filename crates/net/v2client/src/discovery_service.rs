@@ -13,10 +13,10 @@ use http::uri::PathAndQuery;
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
+use netio::http1::{HttpClient, Timeouts};
 use percent_encoding::percent_decode_str;
 use ring::rand::SystemRandom;
 
-use crate::http_client::{HttpClient, Timeouts};
 use crate::reverse_proxy::{ResponseBody, ReverseProxy};
 
 const REGISTRY: &str = "/v2/keys/_etcd/registry";

@@ -6,10 +6,9 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, Method, Request, Response, Uri};
 use http_body_util::Full;
+use netio::http1::{Fault, HttpClient};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
-
-use crate::http_client::{HttpClient, HttpError};
 
 /// The timeout for requests that don't wait for a change.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -151,7 +150,7 @@ impl KeysClient {
         for _ in 0..=REDIRECTS_MAX {
             let uri: Uri = url.parse().map_err(|why| malformed(format!("{url}: {why}")))?;
             let request = request(&uri).map_err(|why| malformed(why.to_string()))?;
-            let unavailable = |why: HttpError| KeysError::Unavailable(why.to_string());
+            let unavailable = |why: Fault| KeysError::Unavailable(why.to_string());
             let response = self.client.fetch(request, RESPONSE_BYTES_MAX, time).await.map_err(unavailable)?;
             if !response.status().is_redirection() {
                 return Ok(response);

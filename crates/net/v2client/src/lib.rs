@@ -8,17 +8,15 @@
 //! This crate opens connections but never listens; its callers pass the requests of clients. It knows nothing of flags,
 //! of data directories and of this process's own cluster.
 
-mod dial;
 pub mod discovery;
 mod discovery_service;
-mod http_client;
 mod keys_client;
 mod members;
 mod reverse_proxy;
 
 pub use discovery_service::DiscoveryService;
-pub use http_client::{HttpClient, HttpError, Timeouts};
 pub use members::{Members, MembersError, fetch_members};
+pub use netio::http1::{HttpClient, Timeouts};
 pub use netio::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
 pub use reverse_proxy::{
     DropReason, LATENCY_BOUNDS, LatencyHistogram, ProxyMetrics, ResponseBody, ReverseProxy, response,

@@ -5,9 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::Full;
+use netio::http1::HttpClient;
 use serde::Deserialize;
-
-use crate::http_client::HttpClient;
 
 /// The largest accepted list.
 const LIST_BYTES_MAX: usize = 4 << 20;

@@ -13,10 +13,9 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
+use netio::http1::HttpClient;
 use nonpoison::Mutex;
 use tokio::time::Instant;
-
-use crate::http_client::HttpClient;
 
 /// The body of a response.
 pub type ResponseBody = UnsyncBoxBody<Bytes, hyper::Error>;
@@ -194,7 +193,7 @@ impl ReverseProxy {
                 Err(why) => {
                     self.count(|metrics| &mut metrics.dropped, (method, DropReason::FailedSending));
                     self.mark_unavailable(endpoint, &why.to_string());
-                    if !why.not_sent && !head.method.is_safe() {
+                    if why.sent && !head.method.is_safe() {
                         break;
                     }
                 }

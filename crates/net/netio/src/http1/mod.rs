@@ -1,19 +1,26 @@
-//! An HTTP/1.1 client, which reuses its connections.
+//! The HTTP/1.1 client. [`HttpClient`] reuses its connections, and [`send_once`] opens one for a single request.
+//!
+//! Requests between members don't use it: the crate `peer` decides itself which of them may be repeated.
 
-use std::error::Error;
+mod dialer;
+mod fault;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::header::{HeaderValue, PROXY_AUTHORIZATION};
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::{Client, ResponseFuture};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
-use netio::{ProxyPolicy, ProxyProtocol};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 
-use crate::dial::{Destination, DialError, Dialer, HttpConnector};
+use self::dialer::HttpConnector;
+pub use self::dialer::{Destination, Dialer};
+pub use self::fault::Fault;
+use crate::{ProxyPolicy, ProxyProtocol};
 
 /// The maximum number of idle connections to a host, as in etcd's proxy.
 const IDLE_MAX: usize = 128;
@@ -39,18 +46,9 @@ pub struct HttpClient {
     dialer: Arc<Dialer>,
 }
 
-/// Why there is no response.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{text}")]
-pub struct HttpError {
-    text: String,
-    /// Whether the request was not sent, because there was no connection.
-    pub not_sent: bool,
-}
-
 impl HttpClient {
     pub fn new(connector: tls::Connector, proxy_policy: ProxyPolicy, timeouts: Timeouts) -> HttpClient {
-        let dialer = Arc::new(Dialer { connector, proxy_policy, timeouts });
+        let dialer = Arc::new(Dialer { connector: Some(connector), proxy_policy, timeouts });
         let client = Client::builder(TokioExecutor::new())
             .http1_title_case_headers(true)
             .pool_max_idle_per_host(IDLE_MAX)
@@ -61,14 +59,11 @@ impl HttpClient {
     }
 
     /// Sends a request to its URL. The caller must read the body of the response.
-    pub async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, HttpError> {
+    pub async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Fault> {
         if let Some(value) = self.proxy_authorization(request.uri()) {
             request.headers_mut().insert(PROXY_AUTHORIZATION, value);
         }
-        self.start(request).await.map_err(|error| {
-            let not_sent = error.is_connect();
-            HttpError { text: innermost_text(&error), not_sent }
-        })
+        self.start(request).await.map_err(|error| Fault::of_pool(&error))
     }
 
     /// Not a part of the future of [`Self::send`], with which each calling crate would compile the HTTP client again.
@@ -82,20 +77,19 @@ impl HttpClient {
         request: Request<Full<Bytes>>,
         max: usize,
         time: Duration,
-    ) -> Result<Response<Bytes>, HttpError> {
+    ) -> Result<Response<Bytes>, Fault> {
         let response = async {
             let (head, body) = self.send(request).await?.into_parts();
-            let body = Limited::new(body, max).collect().await;
-            let body = body.map_err(|error| HttpError { text: innermost_text(error.as_ref()), not_sent: false })?;
-            Ok(Response::from_parts(head, body.to_bytes()))
+            Ok(Response::from_parts(head, read_body(body, max).await?))
         };
-        let timed_out = |_| Err(HttpError { text: format!("no response within {time:?}"), not_sent: false });
+        let timed_out = |_| Err(Fault::answered(format!("no response within {time:?}")));
         tokio::time::timeout(time, response).await.unwrap_or_else(timed_out)
     }
 
     /// The credentials for a proxy that forwards individual requests. Tunnels are authorized when they are opened.
     fn proxy_authorization(&self, uri: &Uri) -> Option<HeaderValue> {
-        let destination = Destination::parse(uri).ok().filter(|destination| !destination.tls && !destination.unix)?;
+        let destination =
+            Destination::of_uri(uri).ok().filter(|destination| !destination.tls && destination.socket.is_none())?;
         let proxy = self.dialer.proxy_policy.proxy_for(false, &destination.host, destination.port).ok()??;
         if proxy.protocol == ProxyProtocol::Socks5 {
             return None;
@@ -104,13 +98,31 @@ impl HttpClient {
     }
 }
 
-/// The text of the innermost error. Those around it are generic texts of the HTTP library.
-fn innermost_text(error: &(dyn Error + 'static)) -> String {
-    let mut inner = error;
-    while !inner.is::<DialError>()
-        && let Some(source) = inner.source()
-    {
-        inner = source;
+/// Sends a request over a new connection, and waits for the head of the response. The URI of the request must be a path
+/// without a host.
+///
+/// Boxed, so that TLS and HTTP are not compiled again in each crate that awaits a request.
+pub fn send_once(
+    dialer: Dialer,
+    destination: Destination,
+    request: Request<Full<Bytes>>,
+) -> BoxFuture<'static, Result<Response<Incoming>, Fault>> {
+    Box::pin(async move {
+        let stream = TokioIo::new(dialer.connect_in_time(&destination).await?);
+        let handshake = hyper::client::conn::http1::handshake(stream).await;
+        let (mut sender, connection) = handshake.map_err(|error| Fault::broken(&error))?;
+        // The task ends with the response, or with the runtime.
+        tokio::spawn(connection);
+        sender.send_request(request).await.map_err(|error| Fault::broken(&error))
+    })
+}
+
+/// Reads the whole body of a response, which may have at most `max` bytes.
+pub async fn read_body(body: Incoming, max: usize) -> Result<Bytes, Fault> {
+    match Limited::new(body, max).collect().await {
+        Ok(whole) => Ok(whole.to_bytes()),
+        Err(error) => {
+            Err(error.downcast_ref().map_or_else(|| Fault::answered("the answer is too long"), Fault::broken))
+        }
     }
-    inner.to_string()
 }
