@@ -60,7 +60,7 @@ async fn compressed_requests_are_supported() {
     let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url()]).await;
     for port in [server.port, proxy.port] {
         let mut connection = connect_to(port);
-        connection.set_read_timeout(Some(Duration::from_secs(60))).expect("set");
+        connection.set_read_timeout(Some(Duration::from_mins(1))).expect("set");
         let range = RangeRequest { key: "a".into(), ..Default::default() };
         let found: RangeResponse = ask(&mut connection, 1, "/etcdserverpb.KV/Range", &range);
         assert_eq!((found.count, found.kvs[0].value.len()), (1, 100_000));
@@ -85,7 +85,7 @@ async fn the_content_type_may_have_a_suffix() {
     let scratch = TempDir::new("named");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
     let mut connection = connect_to(server.port);
-    connection.set_read_timeout(Some(Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(Duration::from_mins(1))).expect("set");
     let range = message(&RangeRequest { key: "a".into(), ..Default::default() });
     let kinds = ["application/grpc+proto", "application/grpc;charset=utf-8", "application/grpc+json"];
     for (kind, stream) in kinds.into_iter().zip((1..).step_by(2)) {

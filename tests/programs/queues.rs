@@ -9,6 +9,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::*;
 use proto::v3electionpb::*;
 use proto::v3lockpb::*;
+use std::assert_matches;
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::Duration;
@@ -88,7 +89,7 @@ async fn a_cancelled_wait_deletes_its_key_and_a_held_lock_stays() {
         let mut waiting = Request::new(lock(lease));
         waiting.set_timeout(Duration::from_millis(300));
         let late = locks.lock(waiting).await.expect_err("the lock is taken");
-        assert!(matches!(late.code(), Code::DeadlineExceeded | Code::Cancelled), "{late}");
+        assert_matches!(late.code(), Code::DeadlineExceeded | Code::Cancelled, "{late}");
         until("one is left", async || (queue(&server, "l").await.len() == 1).then_some(())).await;
     }
     let again = locks.lock(lock(7)).await.expect("it is held").into_inner();

@@ -51,7 +51,7 @@ fn send(connection: &mut TcpStream, stream: u32, path: &str, message: &[u8]) {
 
 fn patient(connection: TcpStream) -> TcpStream {
     connection.set_nodelay(true).expect("set");
-    connection.set_read_timeout(Some(Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(Duration::from_mins(1))).expect("set");
     connection
 }
 
@@ -164,7 +164,7 @@ async fn puts_go_on_beside_paused_streams() {
         let endpoint = Channel::from_shared(format!("http://127.0.0.1:{port}")).expect("a URL");
         // A window for all streams: what one leaves unread reduces that of the connection.
         let endpoint = endpoint.initial_stream_window_size(1 << 16).initial_connection_window_size(1 << 24);
-        let channel = endpoint.timeout(Duration::from_secs(60)).connect().await.expect("connected");
+        let channel = endpoint.timeout(Duration::from_mins(1)).connect().await.expect("connected");
         let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
         let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
         let mut paused = Vec::new();

@@ -219,7 +219,7 @@ async fn a_call_ends_at_its_callers_deadline() {
     let scratch = TempDir::new("deadline");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
     let mut connection = connect(&server);
-    connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(std::time::Duration::from_mins(1))).expect("set");
     // A watch of "a", which stays open, and a second client that waits for the lock "a".
     let watch = [0, 0, 0, 0, 5, 0x0a, 3, 0x0a, 1, b'a'];
     let late = ("grpc-timeout", "300m");
@@ -261,7 +261,7 @@ async fn a_small_response_waits_for_the_window_until_the_deadline() {
     let scratch = TempDir::new("small");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
     let mut connection = connect_with(server.port, &NO_WINDOW);
-    connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(std::time::Duration::from_mins(1))).expect("set");
     // The first field of each response is a key.
     let mut stream = 1;
     for path in ["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.KV/RangeStream"] {
@@ -284,7 +284,7 @@ async fn streams_are_complete_for_a_client_with_a_small_window() {
     let scratch = TempDir::new("sips");
     let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
     let mut connection = connect_with(server.port, &NO_WINDOW);
-    connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(std::time::Duration::from_mins(1))).expect("set");
 
     connection.write_all(&frame(HEADERS, END_HEADERS, 1, &head_of("/etcdserverpb.Watch/Watch", &[]))).expect("sent");
     let create = WatchCreateRequest { key: "a".into(), ..Default::default() };
@@ -360,7 +360,7 @@ async fn an_unread_response_is_dropped_at_the_deadline() {
     // More than fits into the window of a client that never increases it.
     put(&mut server.kv().await, "a", vec![7; 300_000]).await.expect("put");
     let mut connection = connect(&server);
-    connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
+    connection.set_read_timeout(Some(std::time::Duration::from_mins(1))).expect("set");
     let mut stream = 1;
     for (service, method) in [("KV", "Range"), ("Maintenance", "Snapshot")] {
         let calls = call_until_reset(&mut connection, &mut stream, &format!("/etcdserverpb.{service}/{method}"));

@@ -7,6 +7,7 @@ use client::rpc::etcdserverpb::watch_client::WatchClient;
 use client::rpc::v3electionpb::election_client::ElectionClient;
 use proto::etcdserverpb::*;
 use proto::v3electionpb::{CampaignRequest, LeaderRequest};
+use std::assert_matches;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tonic::{Code, Request, Streaming};
@@ -145,7 +146,7 @@ async fn a_member_without_a_quorum_refuses_requests_and_stops() {
     patient.set_timeout(Duration::from_millis(500));
     // The client watches the deadline too, and then calls it a cancellation.
     let code = kv.range(patient).await.expect_err("no leader").code();
-    assert!(matches!(code, Code::DeadlineExceeded | Code::Cancelled), "{code}");
+    assert_matches!(code, Code::DeadlineExceeded | Code::Cancelled, "{code}");
     let is_logged = |line: &str| {
         // The client's cancellation can arrive just before the server's own deadline.
         ["apply request took too long", "waits"].iter().all(|part| line.contains(part))
@@ -212,7 +213,7 @@ async fn a_watcher_gets_the_changes_in_a_snapshot_without_a_later_write() {
         cluster.put(1, "other", "1").await.expect("put");
     }
     cluster.server(0).signal("-CONT");
-    let answer = tokio::time::timeout(std::time::Duration::from_secs(60), answers.message()).await;
+    let answer = tokio::time::timeout(std::time::Duration::from_mins(1), answers.message()).await;
     assert_eq!(answer.expect("the event arrives").expect("an answer").expect("an answer").events.len(), 1);
     assert!(cluster.server(0).log().contains("received and saved database snapshot"));
 }

@@ -3,6 +3,7 @@
 use super::{base64, start};
 use crate::common::until;
 use serde_json::json;
+use std::assert_matches;
 use std::process::Command;
 
 #[tokio::test]
@@ -15,7 +16,7 @@ async fn only_root_sees_prefixes_and_a_bundle_has_none() {
             Command::new(crate::programs().join("etcdctl")).arg(endpoint).args(words.split(' ')).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     };
-    assert!(matches!(ctl("doctor"), (0, text) if text.starts_with("No findings.")));
+    assert_matches!(ctl("doctor"), (0, text) if text.starts_with("No findings."));
     for _ in 0..51 {
         browser.ok("/v3/kv/put", json!({"key": base64("/private/a"), "value": base64(vec![b'v'; 99_990])})).await;
     }
@@ -41,5 +42,5 @@ async fn only_root_sees_prefixes_and_a_bundle_has_none() {
         "{root}"
     );
     assert!(ann.contains("Nothing compacts") && !ann.contains("private"), "{ann}");
-    assert!(matches!(ctl("doctor"), (3, text) if text.contains("--user")));
+    assert_matches!(ctl("doctor"), (3, text) if text.contains("--user"));
 }

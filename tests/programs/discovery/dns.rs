@@ -1,5 +1,6 @@
 //! DNS with dnsmasq: the order and timeouts of the resolver, and members from SRV records.
 
+use std::assert_matches;
 use std::net::{IpAddr, UdpSocket};
 use std::process::Stdio;
 use std::time::Duration;
@@ -168,7 +169,7 @@ async fn suffixes_are_tried_in_order() {
     let why = many_dots.addresses("nobody.example").await.unwrap_err();
     assert_eq!(why.to_string(), "lookup nobody.example: no such host");
     let why = many_dots.addresses("a.").await.unwrap_err();
-    assert!(matches!(why, LookupError::Failed { .. }), "dnsmasq answers for no such domain: {why}");
+    assert_matches!(why, LookupError::Failed { .. }, "dnsmasq answers for no such domain: {why}");
 }
 
 #[tokio::test]
@@ -226,7 +227,7 @@ async fn a_name_may_appear_later() {
     assert!(resolver.addresses("up.example").await.is_err(), "no server yet");
     let resolving = resolve_urls(&resolver, ["http://up.example:1"]);
     let later = async { Dns::start_on(port, "later", &with_up("")) };
-    let timeout = Duration::from_secs(60);
+    let timeout = Duration::from_mins(1);
     let both = tokio::time::timeout(timeout, async { tokio::join!(resolving, later) });
     let (resolved, dns) = both.await.expect("within its timeout");
     if dns.is_some() {

@@ -15,7 +15,7 @@ use crate::discovery::registry::Service;
 use crate::discovery::support::KillOnDrop;
 
 /// How long a cluster may take to form, on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The example of the documentation: dnsmasq, a resolv.conf with an invalid suffix and an unreachable second server,
 /// and three members. Runs in its own namespaces, where it can use these files and port 53.

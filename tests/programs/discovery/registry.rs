@@ -2,6 +2,7 @@
 //!
 //! `QUORATE_ETCD_3_4` and `QUORATE_ETCD_3_5` are the paths of the programs. Tests without a program are skipped.
 
+use std::assert_matches;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use crate::discovery::support::config;
 use testkit::server::{Server, ServerConfig};
 
 /// How long a server may take to respond, on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A server that is used as a discovery service.
@@ -122,7 +123,7 @@ async fn members_find_each_other() {
         let again = join(&members[1]).await.unwrap();
         assert_eq!(again.cluster.len(), 3, "who registered before finds the same");
         let late = join(&service.member("d", 4, "t")).await.unwrap_err();
-        assert!(matches!(late, DiscoveryError::Join(RegistryError::FullCluster)), "{late}");
+        assert_matches!(late, DiscoveryError::Join(RegistryError::FullCluster), "{late}");
         assert_eq!(late.to_string(), "failed to join discovery cluster (discovery: cluster is full)");
         // Other tokens are not affected.
         service.put("other", "_config/size", "1").await;

@@ -89,7 +89,7 @@ async fn responses_larger_than_the_budget_arrive_complete() {
     let (address, request) =
         (format!("127.0.0.1:{}", server.port), br#"{"key": "aw==", "range_end": "bA==", "limit": 100}"#);
     let mut exchange = Exchange::begin(&address, "POST", "/v3/kv/range", &[], Some(request)).expect("sent");
-    exchange.set_timeout(std::time::Duration::from_secs(60)).expect("set");
+    exchange.set_timeout(std::time::Duration::from_mins(1)).expect("set");
     assert_eq!((exchange.head().expect("a head"), exchange.header("content-length")), (200, None));
     let (message, mut expected) = (Method::by_path("/v3/kv/range").expect("a method").response(), Vec::new());
     protojson::to_json(message, &prost::Message::encode_to_vec(&over_grpc), protojson::Escape::Minimal, &mut expected)

@@ -34,7 +34,7 @@ const FLOOD_VALUES: usize = 22;
 /// A few such values fill the window of a stream.
 const BACKLOG_VALUE_BYTES: usize = 300 << 10;
 /// Ends a test that would hang.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The revision and the key of each change.
 type History = Vec<(i64, String)>;

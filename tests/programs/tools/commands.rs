@@ -1,6 +1,7 @@
 //! `etcdctl` and `etcdutl` with real servers: mirrors, checks, shell completion, and reading of data directories.
 
 use crate::programs;
+use std::assert_matches;
 use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -165,7 +166,7 @@ fn check_perf_reports_a_result() {
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     let lines: Vec<&str> = out.lines().collect();
     // Whether the performance is sufficient depends on the machine.
-    assert!(matches!(output.status.code(), Some(0 | 1)), "{err}");
+    assert_matches!(output.status.code(), Some(0 | 1), "{err}");
     let good = output.status.success();
     assert_eq!(lines.len(), 8, "{out}");
     assert!(lines[0].starts_with("Compacting with revision ") && lines[1].starts_with("Compacted with revision "));

@@ -121,6 +121,7 @@ impl fmt::Display for Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn ran(end: End, log: &str) -> Outcome {
         let cost = Cost { secs: 10, cpu_secs: 4 };
@@ -148,9 +149,9 @@ mod tests {
         let outcome = ran(End::Exited(0), log);
         assert!(outcome.to_string().ends_with("NOT CHECKED: no database"), "{outcome}");
         assert_eq!(Counts::of(&[outcome]).to_string(), "suites: 0 passed, 0 failed, 0 skipped, 1 not checked");
-        assert!(matches!(Verdict::of(End::Exited(0), log).strict(), Verdict::Unchecked(_)));
-        assert!(matches!(Verdict::of(End::Exited(1), log), Verdict::Failed(_)));
-        assert!(matches!(Verdict::of(End::Exited(0), &format!("{log}SKIPPED")), Verdict::Skipped(_)));
+        assert_matches!(Verdict::of(End::Exited(0), log).strict(), Verdict::Unchecked(_));
+        assert_matches!(Verdict::of(End::Exited(1), log), Verdict::Failed(_));
+        assert_matches!(Verdict::of(End::Exited(0), &format!("{log}SKIPPED")), Verdict::Skipped(_));
     }
 
     #[test]

@@ -216,6 +216,7 @@ fn random_fraction() -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn point(name: &str, terms: &str) -> BTreeMap<String, String> {
         BTreeMap::from([(name.to_owned(), terms.to_owned())])
@@ -229,7 +230,7 @@ mod tests {
             [point("beforeCommit", "panic"), point("afterCommit", "sleep(5)->off")].into_iter().flatten().collect()
         );
         for bad in ["beforeCommit", "a=b=c", "a=panic;b"] {
-            assert!(matches!(parse_points(bad), Err(PointError::InvalidPoint(_))), "{bad}");
+            assert_matches!(parse_points(bad), Err(PointError::InvalidPoint(_)), "{bad}");
         }
     }
 

@@ -13,7 +13,7 @@ use crate::store::StoreError;
 use crate::time::Time;
 
 /// If the time between two snapshots exceeds their interval by more than this, a clock may have jumped.
-const DELAY_MAX: Duration = Duration::from_secs(3600);
+const DELAY_MAX: Duration = Duration::from_hours(1);
 
 /// How often full snapshots are taken, and how far back an archive can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -50,7 +50,7 @@ impl Default for Options {
         Options {
             is_enabled: false,
             stable_after: Duration::from_secs(10),
-            dead_after: Duration::from_secs(300),
+            dead_after: Duration::from_mins(5),
             lifts_no_space: false,
             permanent_learners: Vec::new(),
             priority: None,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use proto::quoratepb::MemberReport;
 
-const WAIT_MIN: Duration = Duration::from_secs(60);
-const WAIT_MAX: Duration = Duration::from_secs(3600);
+const WAIT_MIN: Duration = Duration::from_mins(1);
+const WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// The links that a leader wants to have checked.
 #[derive(Clone, Debug, PartialEq, Eq)]

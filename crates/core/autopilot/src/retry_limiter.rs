@@ -9,7 +9,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The wait after the first attempt. It doubles with each further one.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 /// A step that has not been due for this long counts as successful.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+const FORGOTTEN_AFTER: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct RetryLimiter {

@@ -16,7 +16,7 @@ use crate::{DEFAULT_PRIORITY, Decision, MemberView, Options, Step, Vacancy, disc
 
 const DEAD: &str = "dead";
 const SILENT: &str = "silent";
-const HANDOVER_INTERVAL: Duration = Duration::from_secs(60);
+const HANDOVER_INTERVAL: Duration = Duration::from_mins(1);
 /// After a longer gap between two rounds, this member itself may have been stalled, so the silence of others proves
 /// nothing.
 const GAP_MAX: Duration = Duration::from_secs(5);

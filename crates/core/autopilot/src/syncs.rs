@@ -8,7 +8,7 @@ use proto::quoratepb::MemberReport;
 const SAMPLES_MAX: usize = 15;
 const SAMPLES_MIN: usize = 8;
 /// Samples expire after this time, so that an idle disk that was slow gets another chance.
-const AGE_MAX: Duration = Duration::from_secs(60);
+const AGE_MAX: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Syncs {

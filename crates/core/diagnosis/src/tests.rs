@@ -3,6 +3,7 @@ use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, Status
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
 use proto::quoratepb::{ClusterFacts, Episode, IntegrityFacts, LinkFacts, MemberFacts, episode, link_facts};
+use std::assert_matches;
 
 use super::facts::EndpointCheck;
 use super::{diagnose, facts, shell_word};
@@ -283,9 +284,7 @@ fn a_status_gives_alarms_and_what_it_lacks_is_said() {
     let diagnosis = diagnose(&cluster);
     assert_eq!(diagnosis.findings[0].commands, ["etcdctl endpoint hashkv --cluster"]);
     assert_eq!(diagnosis.unchecked[1], "on m0, m1, m2: whether writes and reads work");
-    assert!(
-        matches!(&diagnosis.unchecked[..], [gap, _] if gap.starts_with("on m0, m1, m2: disks") && gap.ends_with("(it runs etcd)"))
-    );
+    assert_matches!(&diagnosis.unchecked[..], [gap, _] if gap.starts_with("on m0, m1, m2: disks") && gap.ends_with("(it runs etcd)"));
     facts::merge(&mut cluster, healthy());
     assert_eq!(diagnose(&cluster), diagnose(&healthy()));
 }
@@ -538,13 +537,11 @@ fn the_member_at_odds_with_all_others_is_blamed_for_refused_certificates() {
         };
         for from_it in [OwnCertificate, Closed] {
             let titles = with(OtherCertificate, from_it);
-            assert!(
-                matches!(&titles[..], [one] if one.starts_with(&format!("The peer certificate of {name}"))),
-                "{titles:?}"
-            );
+            assert_matches!(&titles[..], [one] if one.starts_with(&format!("The peer certificate of {name}")),
+                "{titles:?}");
         }
         let titles = with(OwnCertificate, OtherCertificate);
-        assert!(matches!(&titles[..], [one] if one.starts_with(&format!("{name} refuses"))), "{titles:?}");
+        assert_matches!(&titles[..], [one] if one.starts_with(&format!("{name} refuses")), "{titles:?}");
     }
 }
 

@@ -7,7 +7,7 @@ use proto::quoratepb::Episode;
 use proto::quoratepb::episode::Kind;
 
 /// How long an episode is remembered after its end.
-pub const MEMORY: Duration = Duration::from_secs(15 * 60);
+pub const MEMORY: Duration = Duration::from_mins(15);
 /// Shorter stalls and pauses are within the usual timeouts of clients.
 pub const STALL_MIN: Duration = Duration::from_secs(5);
 /// A commit of the database may write many megabytes, so it gets more time than a sync of the log.
@@ -16,7 +16,7 @@ const SLOW_SYNC_MIN: Duration = Duration::from_secs(1);
 /// The limit applies to each kind separately, so that one kind can't displace another.
 const EPISODES_MAX: usize = 100;
 /// How long an applied entry counts as proof that writes work. An idle cluster is probed at most this often.
-const PROOF_AGE_MAX: Duration = Duration::from_secs(300);
+const PROOF_AGE_MAX: Duration = Duration::from_mins(5);
 /// How long a failed proposal or a wait casts doubt on that proof.
 const DOUBT_AGE_MAX: Duration = Duration::from_secs(10);
 /// Fewer keys are deleted in normal use, even if they are most of a small store.

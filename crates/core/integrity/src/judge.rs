@@ -9,7 +9,7 @@ use proto::quoratepb::IntegrityFacts;
 use crate::compare::{Outcome, by_digests, by_hashes};
 
 /// How long the result "equal" stays valid. A difference stays valid until the members are found equal.
-const EQUAL_FOR: Duration = Duration::from_secs(60);
+const EQUAL_FOR: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub struct Judge {

@@ -8,7 +8,7 @@ use proto::quoratepb::IntegrityFacts;
 use crate::{applied_index, is_fit};
 
 /// The time for which a repair counts as recent.
-pub const DAY: Duration = Duration::from_secs(24 * 3600);
+pub const DAY: Duration = Duration::from_hours(24);
 /// The most repairs that a member starts by itself in a day. It keeps this many replaced databases, so these repairs
 /// never delete one from the last day.
 pub const REPAIRS_PER_DAY_MAX: usize = 2;

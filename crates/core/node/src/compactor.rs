@@ -9,11 +9,11 @@ use proto::errors::ClientError;
 use crate::config::AutoCompaction;
 
 /// A periodic compactor compacts this often, unless its period is shorter.
-const PERIODIC_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+const PERIODIC_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// Checks per interval.
 const CHECKS_PER_INTERVAL: u32 = 10;
 /// The check interval of a revision-based compactor.
-const REVISION_INTERVAL: Duration = Duration::from_secs(300);
+const REVISION_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Decides when to compact, and up to which revision.
 #[derive(Debug)]
@@ -174,7 +174,7 @@ fn interval(period: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    const MINUTE: Duration = Duration::from_secs(60);
+    const MINUTE: Duration = Duration::from_mins(1);
 
     /// Runs a compactor for some minutes over a store whose revision is the minute plus one. Returns (minute, target)
     /// pairs.
@@ -195,7 +195,7 @@ mod tests {
     /// As in etcd, the target is the revision at the last check before the period.
     #[test]
     fn seventy_two_hours_first_after_them_then_hourly() {
-        let hour = Duration::from_secs(3600);
+        let hour = Duration::from_hours(1);
         let got = run(AutoCompaction::Periodic(72 * hour), 75 * 60);
         assert_eq!(got, [(72 * 60, 1), (73 * 60, 55), (74 * 60, 115), (75 * 60, 175)]);
     }

@@ -81,7 +81,7 @@ impl Default for Config {
             backlog_batch_bytes: 4 << 20,
             auto_compaction: AutoCompaction::Off,
             lease_checkpoint: false,
-            lease_checkpoint_interval: Duration::from_secs(300),
+            lease_checkpoint_interval: Duration::from_mins(5),
             lease_checkpoint_persist: false,
             fast_lease_renewal: true,
             compat: Version::V3_7,

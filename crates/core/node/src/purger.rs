@@ -82,6 +82,7 @@ impl Purger {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::path::Path;
 
     use disk::{Lock, MemDisk, Open};
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!([(); 2].map(|()| step(&purger, None, u64::MAX)), [(1, true), (0, false)]);
         drop(next);
         let error = purger.purge_segments(None, u64::MAX).unwrap_err();
-        assert!(matches!(&error, WalError::Locked { file } if *file == segment(1)), "{error}");
+        assert_matches!(&error, WalError::Locked { file } if *file == segment(1), "{error}");
     }
 
     #[test]

@@ -127,6 +127,7 @@ impl Config {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn checked(change: impl Fn(&mut Config)) -> Result<Config, Error> {
         let mut config = Config { id: 1, ..Config::default() };
@@ -164,7 +165,7 @@ mod tests {
             },
         ];
         for (number, change) in refused.iter().enumerate() {
-            assert!(matches!(checked(change), Err(Error::Config(_))), "case {number}");
+            assert_matches!(checked(change), Err(Error::Config(_)), "case {number}");
         }
     }
 }

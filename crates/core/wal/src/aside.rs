@@ -21,7 +21,7 @@ use crate::{MemberDir, SEGMENT_BYTES};
 pub const KEPT_MAX: usize = 10;
 /// The directory of a repair stays for this long, even after its files are deleted, because repairs are counted by
 /// their directories.
-pub const REPAIR_MEMORY: Duration = Duration::from_secs(24 * 3600);
+pub const REPAIR_MEMORY: Duration = Duration::from_hours(24);
 /// The log must still be able to begin new segments.
 const LOG_RESERVE_BYTES: u64 = 2 * SEGMENT_BYTES;
 

@@ -294,6 +294,7 @@ impl<'a> Reader<'a> {
 #[cfg(test)]
 mod tests {
     use disk::{Disk, MemDisk, Open};
+    use std::assert_matches;
 
     use super::*;
     use crate::frame::Encoder;
@@ -316,6 +317,6 @@ mod tests {
 
         file.write_all_at(first_end as u64, &vec![0; encoder.bytes().len() - first_end]).unwrap();
         let error = reader.reread_last_segment().unwrap_err();
-        assert!(matches!(error, WalError::Corrupt { offset, .. } if offset == first_end as u64), "{error}");
+        assert_matches!(error, WalError::Corrupt { offset, .. } if offset == first_end as u64, "{error}");
     }
 }

@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 use crate::failure::innermost;
 
 /// The services renew credentials at least five minutes before they end, and Google's last at least ten.
-const USED_FOR: Duration = Duration::from_secs(120);
+const USED_FOR: Duration = Duration::from_mins(2);
 const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {

@@ -20,7 +20,7 @@ use crate::{check_name, check_size, is_name};
 /// The folder of files that are still being written. No object can have this name.
 const INCOMING: &str = ".incoming";
 /// The age at which a file in `INCOMING` counts as left by a crash. Removing one too early only fails its creation.
-const LEFTOVER_AGE: Duration = Duration::from_secs(3600);
+const LEFTOVER_AGE: Duration = Duration::from_hours(1);
 
 /// A network share that hangs must not keep a member from starting.
 const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use archive::Key;
 
 /// Enough for a key in any encoding. A wrong path, such as that of a device, is not read for ever.
 const CONTENT_BYTES_MAX: u64 = 4096;
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeySource {

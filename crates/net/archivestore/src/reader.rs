@@ -13,7 +13,7 @@ use nonpoison::Mutex;
 
 /// A store that has never answered gets a shorter timeout, because its address is probably wrong.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 

@@ -22,7 +22,7 @@ use crate::http::{Http, is_true};
 use crate::location::{BucketLocation, Service, unquoted};
 
 /// The limit for one request. `bucket` has shorter ones for requests that make no progress.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Variables of the `az` command and of App Service, with the names that `object_store` has for them.
 const AZURE_ALIASES: [(&str, AzureConfigKey); 3] = [

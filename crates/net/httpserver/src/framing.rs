@@ -75,8 +75,8 @@ pub fn parse_timeout(text: &str) -> Result<Duration, String> {
         return Err(format!("transport: timeout string is too long: {}", quote(text)));
     }
     let unit = match unit {
-        'H' => Duration::from_secs(3600),
-        'M' => Duration::from_secs(60),
+        'H' => Duration::from_hours(1),
+        'M' => Duration::from_mins(1),
         'S' => Duration::from_secs(1),
         'm' => Duration::from_millis(1),
         'u' => Duration::from_micros(1),

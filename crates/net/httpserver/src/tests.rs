@@ -333,10 +333,10 @@ async fn streams_that_are_not_read_give_way_only_to_a_call_that_waits() {
         .run_until(async {
             let fixture = full(1 << 20).await;
             let begun = fixture.begun();
-            tokio::time::sleep(Duration::from_secs(3600)).await;
+            tokio::time::sleep(Duration::from_hours(1)).await;
             assert_eq!(fixture.frames(RST_STREAM), 0);
             fixture.send(get(NEXT, "/"));
-            tokio::time::sleep(Duration::from_secs(60)).await;
+            tokio::time::sleep(Duration::from_mins(1)).await;
             assert_eq!((fixture.begun(), fixture.frames(RST_STREAM)), (begun + 1, begun / 4));
         })
         .await;
@@ -396,7 +396,7 @@ async fn idle_clients_are_pinged_and_unresponsive_ones_disconnected() {
     let service = TestService { response_bytes: 0, begun: Arc::default(), gate: Gate::shut() };
     client.write_all(&[&PREFACE[..], &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("connected");
     // The paused clock advances only when all tasks are idle.
-    tokio::time::timeout(Duration::from_secs(60), serve(server, options, &peer, pending(), service))
+    tokio::time::timeout(Duration::from_mins(1), serve(server, options, &peer, pending(), service))
         .await
         .expect("it ends")
         .expect("without an error");
@@ -415,7 +415,7 @@ async fn a_bandwidth_probe_that_waits_is_answered_on_a_silent_connection() {
             fixture.send(frame(PING, 0, 0, &[2, 4, 16, 16, 9, 14, 7, 7]).repeat(2));
             fixture.rest().await;
             assert_eq!(fixture.frames(PING), 1);
-            tokio::time::advance(Duration::from_secs(60)).await;
+            tokio::time::advance(Duration::from_mins(1)).await;
             fixture.rest().await;
             assert_eq!(fixture.frames(PING), 2);
         })

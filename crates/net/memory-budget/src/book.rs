@@ -9,6 +9,7 @@ use crate::rule::{Held, Need, Usage};
 use crate::stall::Signal;
 use crate::{CallerId, SMALL_BYTES, STALL_TIME};
 use fnv::FnvHashMap;
+use std::assert_matches;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -275,7 +276,7 @@ impl Book {
 
     /// Returns a ticket for [`Book::cancel`]. A response is charged before `granted` is sent.
     pub fn enqueue(&mut self, number: u64, need: Need, granted: oneshot::Sender<()>) -> u64 {
-        assert!(matches!(need, Need::Room | Need::Response(_)), "{need:?} can't wait");
+        assert_matches!(need, Need::Room | Need::Response(_), "{need:?} can't wait");
         let ticket = self.next_number();
         self.update(number, |connection| connection.waiters.insert(ticket, Waiter { need, granted }));
         self.grant(number);

@@ -128,7 +128,7 @@ fn stalls_are_claimed_only_on_need_and_from_the_largest_holder() {
     let _held = (bob.try_reserve(MIB), fill(&ann));
     let stalls = [ann.stall(start), bob.stall(start)];
     claim_at(Duration::ZERO);
-    claim_at(Duration::from_secs(3600));
+    claim_at(Duration::from_hours(1));
     assert_eq!(stalls.each_ref().map(claim_of), [None, None], "nobody waits");
 
     let mut own = pin!(ann.reserve(MIB));

@@ -111,6 +111,6 @@ pub(crate) const DIAL_BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest time between two attempts to open a stream.
 pub(crate) const DIAL_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The limit for a whole request with a raft message.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 /// The lowest version of a peer.
 pub(crate) const MIN_CLUSTER_VERSION: Version = Version::V3_0;

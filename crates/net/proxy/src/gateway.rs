@@ -186,7 +186,7 @@ mod tests {
             (listener().await, listener().await, listener().await);
         let endpoints = vec![endpoint(&address_a, 0), endpoint(&address_b, 0)];
         // Longer than the test, so endpoints are only retried if no active one is left.
-        let options = Options { endpoints, retry_delay: Duration::from_secs(3600) };
+        let options = Options { endpoints, retry_delay: Duration::from_hours(1) };
         let serving = tokio::spawn(serve(incoming, options));
         let (first, second) = (tokio::spawn(serve_letter(a, b'a')), tokio::spawn(serve_letter(b, b'b')));
         let mut seen = vec![first_letter(&gateway).await, first_letter(&gateway).await];

@@ -10,7 +10,7 @@ use tls::{Acceptor, ClientStream, Connector, REVOKED_CA, ServerStream, Settings}
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// Long enough for a handshake on a busy machine.
 const SHORT_LIFE: Duration = Duration::from_secs(5);
 

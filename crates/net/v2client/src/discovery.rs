@@ -17,7 +17,7 @@ const BACKOFF_DOUBLINGS_MAX: u32 = 8;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request that waits for other members is repeated after this time, so that a service that has vanished is noticed.
-const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
+const WATCH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Why the members could not be found. The texts are etcd's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

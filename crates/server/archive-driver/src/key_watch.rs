@@ -14,7 +14,7 @@ use telemetry::logging::lines::archive as lines;
 
 const FILE_INTERVAL: Duration = Duration::from_secs(5);
 /// A command may ask a service that charges for each request.
-const COMMAND_INTERVAL: Duration = Duration::from_secs(600);
+const COMMAND_INTERVAL: Duration = Duration::from_mins(10);
 
 /// The thread ends when this is dropped.
 pub struct KeyWatch {

@@ -42,7 +42,7 @@ const PROOF_PAUSE_FACTOR: u32 = 10;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the writer waits for the applier's snapshot at a time, and in all before it asks again.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Why the configured archive can't be used.
 #[derive(Debug, thiserror::Error)]

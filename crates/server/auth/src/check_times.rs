@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// Several times are kept, because a constant one would stand out from those of real checks.
 const TIMES_MAX: usize = 16;
 /// An older time may be from another load of the machine.
-const AGE_MAX: Duration = Duration::from_secs(60);
+const AGE_MAX: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub struct CheckTimes {

@@ -225,6 +225,7 @@ mod tests {
     use super::*;
     use proto::etcdserverpb::*;
     use state::testing::Machine;
+    use std::assert_matches;
     use std::time::Duration;
 
     fn issued(token: &str) -> Effect {
@@ -235,7 +236,7 @@ mod tests {
     async fn an_unknown_token_waits_for_its_entry() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_mins(5) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         assert_eq!(guard.find("abc.1"), Found::After(2));
         assert_eq!(guard.find("abc"), Found::Unknown);
@@ -248,7 +249,7 @@ mod tests {
         guard.take_effect(&issued("abc.1"), 1);
         guard.settle(&reader.view());
         waiting.await;
-        assert!(matches!(guard.find("abc.1"), Found::User { name, revision: 1 } if &*name == "ann"));
+        assert_matches!(guard.find("abc.1"), Found::User { name, revision: 1 } if &*name == "ann");
         assert_eq!(guard.find("abd.1"), Found::Unknown);
         guard.take_effect(&Effect::UserTokensDropped { username: "ann".into() }, 1);
         assert_eq!(guard.find("abc.1"), Found::Unknown);
@@ -259,7 +260,7 @@ mod tests {
     async fn a_token_may_hold_the_index_of_a_later_entry() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_mins(5) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         let waiting = guard.find_in_time("abc.1");
         tokio::pin!(waiting);
@@ -268,7 +269,7 @@ mod tests {
         guard.take_effect(&issued("abc.0"), 1);
         guard.settle(&reader.view());
         let is_ann = |found: &Found| matches!(found, Found::User { name, revision: 1 } if &**name == "ann");
-        assert!(matches!(futures_util::poll!(waiting), std::task::Poll::Ready(found) if is_ann(&found)));
+        assert_matches!(futures_util::poll!(waiting), std::task::Poll::Ready(found) if is_ann(&found));
         assert!(is_ann(&guard.find("abc.0")) && is_ann(&guard.find("abc.1")));
         assert_eq!(guard.find("abd.1"), Found::After(2));
     }
@@ -277,7 +278,7 @@ mod tests {
     fn a_received_snapshot_drops_all_tokens() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_mins(5) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         guard.take_effect(&issued("abc.0"), 1);
         let user = AuthUserAddRequest {

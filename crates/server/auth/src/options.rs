@@ -122,17 +122,15 @@ fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), Option<&str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     const INVALID: &str = "auth: invalid auth options";
 
     #[test]
     fn kinds_are_parsed_and_invalid_options_refused() {
-        assert!(matches!(TokenKind::parse("simple"), Ok(TokenKind::Simple)));
-        assert!(
-            matches!(TokenKind::parse("simple,x=y"), Ok(TokenKind::Simple)),
-            "options of simple tokens don't count"
-        );
-        assert!(matches!(TokenKind::parse(""), Ok(TokenKind::Nothing)));
+        assert_matches!(TokenKind::parse("simple"), Ok(TokenKind::Simple));
+        assert_matches!(TokenKind::parse("simple,x=y"), Ok(TokenKind::Simple), "options of simple tokens don't count");
+        assert_matches!(TokenKind::parse(""), Ok(TokenKind::Nothing));
         for wrong in ["simple,x", "simple,x=y,x=z", "simple,x=y=z", "bogus", "bogus,x", "jwt,x", "jwt", "jwt,x=y"] {
             assert_eq!(TokenKind::parse(wrong).expect_err(wrong).to_string(), INVALID);
         }
@@ -148,7 +146,7 @@ mod tests {
             "jwt,priv-key=KEYS/ec521-sec1.pem,sign-method=ES512,unknown=x",
             "jwt,sign-method=HS384,priv-key=KEYS/secret,ttl=",
         ] {
-            assert!(matches!(parse(fine), Ok(TokenKind::Jwt(_))), "{fine}");
+            assert_matches!(parse(fine), Ok(TokenKind::Jwt(_)), "{fine}");
         }
         for (flag, text) in [
             ("jwt,sign-method=none", "unsupported signing method: *jwt.signingMethodNone"),

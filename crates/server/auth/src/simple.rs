@@ -15,7 +15,7 @@ const SHARDS: usize = 16;
 /// Letters before the dot.
 const LETTERS: usize = 16;
 /// The default lifetime.
-const TTL_DEFAULT: Duration = Duration::from_secs(300);
+const TTL_DEFAULT: Duration = Duration::from_mins(5);
 /// Using a token renews its deadline only if that moves it by at least this much.
 const RENEWAL_STEP_MILLIS: u64 = 50;
 /// A shard is searched for expired tokens when it reaches this size, and then twice the size that was left.

@@ -85,7 +85,7 @@ pub fn config(s: &Settings, is_from_flags: bool) -> Result<Config, Failure> {
         compaction_sleep_interval: positive_or(s.get(flags::COMPACTION_SLEEP_INTERVAL), Duration::from_millis(10)),
         watch_progress_notify_interval: positive_or(
             s.get(flags::WATCH_PROGRESS_NOTIFY_INTERVAL),
-            Duration::from_secs(600),
+            Duration::from_mins(10),
         ),
         warning_apply_duration: s.get(flags::WARNING_APPLY_DURATION),
         warning_unary_request_duration: positive_or(

@@ -13,7 +13,7 @@ use state::Version;
 use crate::{Compat, Config, ConfigError};
 
 /// An interval that never ends, but can be added to a time.
-const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+const NEVER: Duration = Duration::from_hours(87600);
 /// The default of `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// Size of the backend's page cache.

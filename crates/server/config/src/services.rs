@@ -24,7 +24,7 @@ const PRIVATE: [&str; 9] = [
     "fc00::/7",
     "fe80::/10",
 ];
-const TTL_MAX: Duration = Duration::from_secs(86_400);
+const TTL_MAX: Duration = Duration::from_hours(24);
 const OWN_PREFIX: &str = "/quorate/";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 /// Connections are dropped at this age, so that none is left soon after the last page has been closed.
-const CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
+const CONNECTION_AGE_MAX: Duration = Duration::from_mins(1);
 /// How often a connection attempt is checked for a failure.
 const DIAL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 

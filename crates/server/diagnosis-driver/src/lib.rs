@@ -46,7 +46,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 /// The log repeats its warning about `--force-new-cluster` after this time.
-const FORCED_WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+const FORCED_WARNING_INTERVAL: Duration = Duration::from_hours(1);
 /// Raft puts this many bytes of small entries into one message.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// More than the headers around the entries of a message.

@@ -1,5 +1,6 @@
 //! The members at the first start, without a discovery service.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -171,6 +172,6 @@ async fn with_a_discovery_service_the_first_cluster_is_this_member() {
     let key = "--discovery-key=/nowhere/key.pem";
     let far = config(&["--discovery-endpoints=https://127.0.0.1:1", "--discovery-token=tok", cert, key]);
     let why = initial_cluster(&far, &resolver("")).await.unwrap_err();
-    assert!(matches!(why, DiscoveryError::Join(RegistryError::Client(_))), "{why}");
+    assert_matches!(why, DiscoveryError::Join(RegistryError::Client(_)), "{why}");
     assert!(why.to_string().starts_with("failed to join discovery cluster ("), "{why}");
 }

@@ -19,7 +19,7 @@ use wal::aside::Reason;
 use crate::survey::{Peers, Survey};
 
 /// The timeout for one part. The first waits for a commit of the donor, and the others may be slowed down on purpose.
-const PART_TIMEOUT: Duration = Duration::from_secs(60);
+const PART_TIMEOUT: Duration = Duration::from_mins(1);
 /// Space that the new database must leave on its disk: two segments of the log.
 const FREE_BYTES_MIN: u64 = 128 << 20;
 

@@ -34,7 +34,7 @@ const COMPARISON_TICKS: u32 = 6;
 /// See `IntegrityFacts::recent_index`.
 const RECENT_TICKS: usize = 60;
 /// The pause after a failed transfer doubles up to this.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(600);
+const RETRY_PAUSE_MAX: Duration = Duration::from_mins(10);
 
 impl IntegrityDriver {
     /// Keeps the facts current. It runs apart from the rounds, which a transfer holds up. Never ends.

@@ -24,7 +24,7 @@ const STEP_PAUSE_FACTOR: u32 = 19;
 /// A member that has just started needs its disk to catch up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two scrubs, unless the first one has left something to check.
-const SCRUB_PAUSE: Duration = Duration::from_secs(12 * 3600);
+const SCRUB_PAUSE: Duration = Duration::from_hours(12);
 /// The pause before a scrub that checks a renewal, or a log that was not found intact. It doubles as long as the
 /// problem remains.
 const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// A client counts as stalled if it reads nothing for this long. Data that can be read again is then dropped.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-const AGE_MAX: Duration = Duration::from_secs(600);
+const AGE_MAX: Duration = Duration::from_mins(10);
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
 /// All responses in progress.

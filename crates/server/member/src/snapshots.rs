@@ -25,7 +25,7 @@ pub struct SnapshotTimeout {
 
 impl Default for SnapshotTimeout {
     fn default() -> SnapshotTimeout {
-        SnapshotTimeout { base: Duration::from_secs(600), bytes_per_second_min: 1 << 20 }
+        SnapshotTimeout { base: Duration::from_mins(10), bytes_per_second_min: 1 << 20 }
     }
 }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinError};
 
 /// Stands for "never" in sums with a point in time, which `Duration::MAX` would overflow.
-pub const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+pub const NEVER: Duration = Duration::from_hours(87600);
 
 /// Starts a named thread.
 pub fn spawn<T: Send + 'static>(name: &str, work: impl FnOnce() -> T + Send + 'static) -> io::Result<JoinHandle<T>> {

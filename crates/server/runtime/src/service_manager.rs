@@ -14,7 +14,7 @@ use telemetry::logging::lines;
 
 /// How often a [`StartTimeoutExtension`] asks for more time, and for how much. That must also cover the installation of a large database.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(5);
-const EXTENSION: Duration = Duration::from_secs(600);
+const EXTENSION: Duration = Duration::from_mins(10);
 
 static IS_READY: AtomicBool = AtomicBool::new(false);
 

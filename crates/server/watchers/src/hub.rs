@@ -22,7 +22,7 @@ use telemetry::metrics::Metrics;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// The interval of the feeding task if no watcher wants progress notifications.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE: Duration = Duration::from_hours(1);
 /// The reader threads may all be busy with long jobs, which must not hold up events.
 const COLD_WAIT_MAX: Duration = Duration::from_millis(50);
 /// How many watchers another thread visits before it releases the lock for the hub's own thread.

@@ -160,6 +160,7 @@ mod tests {
     use super::*;
     use mvcc::{EventKind, Revision};
     use proto::mvccpb::KeyValue;
+    use std::assert_matches;
 
     fn put(key: &'static str, main: i64) -> Event {
         let kv = KeyValue { key: key.into(), ..Default::default() };
@@ -188,7 +189,7 @@ mod tests {
         assert_eq!(received(&mut prefix), [2, 3]);
         assert_eq!(received(&mut deeper), [3]);
         registry.notify_missed();
-        assert!(matches!(key.next().await, KeyNotice::Missed));
+        assert_matches!(key.next().await, KeyNotice::Missed);
         drop((key, prefix, deeper));
         let registry = registry.lock();
         assert!(registry.keys.is_empty() && registry.prefixes.is_empty());
@@ -201,8 +202,8 @@ mod tests {
         for _ in 0..=NOTICES_MAX {
             registry.lock().notify(&put("a", 1));
         }
-        assert!(matches!(key.next().await, KeyNotice::Missed));
+        assert_matches!(key.next().await, KeyNotice::Missed);
         registry.lock().notify(&put("a", 1));
-        assert!(matches!(key.next().await, KeyNotice::Changed(_)));
+        assert_matches!(key.next().await, KeyNotice::Changed(_));
     }
 }

@@ -19,7 +19,7 @@ const WRITERS: usize = 20;
 const WRITES: std::ops::Range<usize> = 150..600;
 const SNAPSHOT_COUNT: &str = "100";
 /// How long the writes of one cycle may take, on a busy machine.
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_mins(2);
 /// A key with old revisions, which compactions remove.
 const OVERWRITTEN: &str = "overwritten";
 /// The number of keys per range when the contents are checked.

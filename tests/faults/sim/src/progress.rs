@@ -2,6 +2,7 @@
 //!
 //! The runs leave out the cases in which a lost write has no proof: no other message is lost, and no sound member needs a snapshot.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use node::NodeResponse;
@@ -69,7 +70,7 @@ impl Event {
             Event::Removal => {
                 let outcome =
                     scenario.change(rng.below_usize(scenario.host_count()), &Change::Remove(scenario.id(member)));
-                assert!(matches!(outcome, NodeResponse::ConfChanged(Ok(_))), "the removal ends with {outcome:?}");
+                assert_matches!(outcome, NodeResponse::ConfChanged(Ok(_)), "the removal ends with {outcome:?}");
             }
             Event::BrokenLink => {
                 let (leader, follower) = (scenario.leader(), scenario.follower());

@@ -31,7 +31,7 @@ pub enum CallResult {
 pub struct Call(u64);
 
 /// The longest time that a scenario waits for a condition.
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_mins(1);
 
 /// A scripted simulation.
 pub struct Scenario {

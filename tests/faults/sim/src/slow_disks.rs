@@ -135,7 +135,7 @@ impl Run {
     fn replace_leader(&mut self) -> (u64, Duration) {
         self.write_for(Duration::from_millis(500) + self.delay);
         let (leader, term) = (self.scenario.leader(), self.term());
-        self.scenario.crash(leader, self.rng.permille(500), Duration::from_secs(3600));
+        self.scenario.crash(leader, self.rng.permille(500), Duration::from_hours(1));
         // The syncs in progress take two delays, each election two, and the first commit two.
         let election_time = 3 * ELECTION + 2 * self.delay;
         let gap_max = 4 * self.delay + ELECTIONS_AFTER_LOSS_MAX as u32 * election_time;

@@ -21,7 +21,7 @@ use testkit::server::{Server, ServerConfig};
 pub const ECHO: &str = "echo";
 
 /// How long a start may take, with the largest databases.
-const START_TIMEOUT: Duration = Duration::from_secs(1800);
+const START_TIMEOUT: Duration = Duration::from_mins(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// How long anything may take on a busy machine. Only a test that fails waits this long.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Blocks the thread until `holds` returns true. Panics after [`WAIT_TIMEOUT`].
 #[track_caller]

@@ -13,7 +13,7 @@ use crate::{TempDir, process};
 
 const PAUSE: Duration = Duration::from_millis(10);
 /// How long a server may take until it serves requests, on a busy machine.
-const READY: Duration = Duration::from_secs(60);
+const READY: Duration = Duration::from_mins(1);
 /// How long [`Server::shut_down`] waits before it kills the server.
 const STOPPED: Duration = Duration::from_secs(10);
 

@@ -7,7 +7,7 @@ use super::{Context, Notice, Now};
 use crate::error::Error;
 use crate::retention;
 
-const EXPIRY_RETRY_PAUSE: Duration = Duration::from_secs(600);
+const EXPIRY_RETRY_PAUSE: Duration = Duration::from_mins(10);
 
 #[derive(Default)]
 pub(super) struct ExpirySchedule {

@@ -43,7 +43,7 @@ const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// one snapshot after another.
 const LOSS_PAUSE: Duration = Duration::from_secs(2);
 /// If the archive's time is further ahead of the clock than this, one of the two clocks is wrong.
-pub const CLOCK_LEAD_MAX: Duration = Duration::from_secs(300);
+pub const CLOCK_LEAD_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {

@@ -13,7 +13,7 @@ use crate::marks::Mark;
 use crate::time::Time;
 
 /// A snapshot is given up if it has made no progress for this long.
-const STALL_MAX: Duration = Duration::from_secs(120);
+const STALL_MAX: Duration = Duration::from_mins(2);
 
 /// A snapshot that is being uploaded. It keeps the database from reusing pages, so it is abandoned if the store keeps
 /// failing.

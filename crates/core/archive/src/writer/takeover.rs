@@ -22,10 +22,10 @@ const LOOK_AFTER_UNDER_LEADER: Duration = Duration::from_secs(12);
 /// The member then takes over if the archive does not grow for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// It also takes over if a necessary snapshot is missing and the archive has not grown for this long.
-const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(60);
+const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_mins(1);
 /// How often the writer checks the chain.
 const PROOF_INTERVAL: Duration = Duration::from_secs(45);
-const STANDBY_PROOF_INTERVAL: Duration = Duration::from_secs(60);
+const STANDBY_PROOF_INTERVAL: Duration = Duration::from_mins(1);
 const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// How long a leader may be behind the archive. That happens briefly if it is new, or does not know yet that it was
 /// replaced.

@@ -1,5 +1,6 @@
 //! A log, a state and a store in memory, with writers that share them.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -142,7 +143,7 @@ impl Cluster {
         let mut leader = cluster.archiver(CLUSTER_ID);
         cluster.put(2);
         let notices = cluster.run(&mut leader, 1);
-        assert!(matches!(notices[..], [Notice::Writing, Notice::SnapshotArchived(_)]), "{notices:?}");
+        assert_matches!(notices[..], [Notice::Writing, Notice::SnapshotArchived(_)], "{notices:?}");
         (cluster, leader)
     }
 

@@ -1,6 +1,7 @@
 //! What an archive restores to, and what its check reports.
 
 use archive::{Error, Target, Time};
+use std::assert_matches;
 
 use crate::common::{Cluster, workspace};
 
@@ -15,8 +16,8 @@ fn each_revision_from_the_snapshot_to_the_newest_is_restored() {
     for revision in 3..=7 {
         assert_eq!(cluster.restore(Target::Revision(revision)).unwrap(), revision);
     }
-    assert!(matches!(cluster.restore(Target::Revision(2)), Err(Error::TooEarly { revision: 3, .. })));
-    assert!(matches!(cluster.restore(Target::Revision(8)), Err(Error::TooLate { wanted: 8, newest: 7 })));
+    assert_matches!(cluster.restore(Target::Revision(2)), Err(Error::TooEarly { revision: 3, .. }));
+    assert_matches!(cluster.restore(Target::Revision(8)), Err(Error::TooLate { wanted: 8, newest: 7 }));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The states of the writer, one at a time. The simulation mixes them with faults.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 
 use archive::{CLOCK_LEAD_MAX, Error, MemberCondition, Notice, Target};
@@ -34,11 +35,11 @@ fn a_snapshot_starts_a_new_chain_after_the_log_has_lost_entries() {
     cluster.put(60);
     cluster.purge_log();
     let notices = cluster.run(&mut leader, 4);
-    assert!(matches!(notices[..], [Notice::Gap(_), Notice::SnapshotArchived(_)]), "{notices:?}");
+    assert_matches!(notices[..], [Notice::Gap(_), Notice::SnapshotArchived(_)], "{notices:?}");
     cluster.put(1);
     cluster.run(&mut leader, 4);
     assert_eq!(cluster.spans(), [(3, 3, true), (63, 64, false)]);
-    assert!(matches!(cluster.restore(Target::Revision(30)), Err(Error::Gap { revision: 3, resumes: Some(63), .. })));
+    assert_matches!(cluster.restore(Target::Revision(30)), Err(Error::Gap { revision: 3, resumes: Some(63), .. }));
     assert_eq!(cluster.restore(Target::Newest).unwrap(), 64);
 }
 
@@ -192,7 +193,7 @@ fn objects_that_vanish_are_noticed_within_a_minute_and_a_snapshot_mends_that() {
         }
         cluster.store.delete_folder(lost);
         let notices = (0..50).map(|_| cluster.run(&mut leader, 1)).find(|notices| !notices.is_empty());
-        assert!(matches!(notices.as_deref(), Some([Notice::Lost(_), ..])), "{lost}: {notices:?}");
+        assert_matches!(notices.as_deref(), Some([Notice::Lost(_), ..]), "{lost}: {notices:?}");
         let status = leader.writer.status();
         assert!(!status.is_restorable && status.error.is_some_and(|error| error.ends_with("is missing")), "{lost}");
         assert!(cluster.run(&mut leader, 2).contains(&Notice::Recovered), "{lost}");

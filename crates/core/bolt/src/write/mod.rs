@@ -244,12 +244,13 @@ fn check_put(key: &[u8], value: &[u8]) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn a_value_may_be_as_long_as_in_bbolt() {
         // The memory is only reserved, and never touched.
         let value = vec![0; i32::MAX as usize];
-        assert!(matches!(check_put(b"k", &value), Err(Error::ValueTooLarge)));
+        assert_matches!(check_put(b"k", &value), Err(Error::ValueTooLarge));
         assert!(check_put(b"k", &value[1..]).is_ok());
     }
 }

@@ -1,6 +1,7 @@
 //! What the consistency check counts and reports, in files that are laid out by hand.
 
 use bolt::{Error, Report};
+use std::assert_matches;
 
 use crate::common::image::*;
 use crate::common::open;
@@ -151,6 +152,6 @@ fn a_failing_disk_is_an_error_and_no_problem() {
     let db = spy.open_db(uncached()).unwrap();
     for id in TOP..=6 {
         spy.fail_reads_of(id);
-        assert!(matches!(db.check(), Err(error @ Error::Io { .. }) if !error.is_corruption()), "page {id}");
+        assert_matches!(db.check(), Err(error @ Error::Io { .. }) if !error.is_corruption(), "page {id}");
     }
 }

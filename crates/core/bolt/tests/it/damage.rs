@@ -1,6 +1,7 @@
 //! Damaged files must lead to a clear error or a correct result, never to a panic or an endless walk.
 
 use crate::common;
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -215,7 +216,7 @@ fn one_damaged_meta_page_is_tolerated() {
     let disk = disk_with(&bytes);
     disk.corrupt(Path::new(PATH), 60, 0xff).unwrap();
     disk.corrupt(Path::new(PATH), 1024 + 60, 0xff).unwrap();
-    assert!(matches!(open(&disk, &options).err(), Some(Error::Invalid { .. })));
+    assert_matches!(open(&disk, &options).err(), Some(Error::Invalid { .. }));
 }
 
 /// The stored free list is read by commits that replace it, by the checker and by shrinking.

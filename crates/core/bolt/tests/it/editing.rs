@@ -3,6 +3,7 @@
 use bolt::{CommitPhase, Error, SequentialLookup};
 use bytes::Bytes;
 use disk::MemDisk;
+use std::assert_matches;
 
 use crate::common::image::*;
 use crate::common::spy::Spy;
@@ -68,7 +69,7 @@ fn an_unreadable_neighbour_stays_but_a_failing_disk_stops_the_commit() {
     let spy = Spy::new(Image::of_leaves([(4, pairs(0..3, 5)), (5, pairs(10..13, 5))]).disk());
     let db = spy.open_db(uncached()).unwrap();
     spy.fail_reads_of(5);
-    assert!(matches!(change(&db, &[], &[0]), Err(Error::Io { .. })));
+    assert_matches!(change(&db, &[], &[0]), Err(Error::Io { .. }));
     spy.fail(|_| false);
     flip(&spy.disk, 5, 0, 1);
     change(&db, &[], &[0]).unwrap();
@@ -146,7 +147,7 @@ fn a_value_in_the_tree_of_buckets_is_no_bucket() {
         tx.create_bucket_if_missing(&key(n)).unwrap();
         tx.commit()
     };
-    assert!(matches!(create(1), Err(Error::IncompatibleValue)));
+    assert_matches!(create(1), Err(Error::IncompatibleValue));
     assert!(create(0).is_ok());
 }
 
@@ -171,8 +172,8 @@ fn the_last_change_of_a_key_counts() {
 fn names_and_sorted_changes_have_the_limits_of_keys() {
     let mut tx = Image::of_depth(1).open_unvisited().write().unwrap();
     let long = vec![1; bolt::KEY_BYTES_MAX + 1];
-    assert!(matches!(tx.create_bucket_if_missing(&long), Err(Error::KeyTooLarge)));
+    assert_matches!(tx.create_bucket_if_missing(&long), Err(Error::KeyTooLarge));
     tx.create_bucket_if_missing(&long[1..]).unwrap();
-    assert!(matches!(tx.apply_sorted(BUCKET, [(long.into(), Some(key(0)))]), Err(Error::KeyTooLarge)));
-    assert!(matches!(tx.set_fill_percent(b"absent", 90), Err(Error::BucketNotFound)));
+    assert_matches!(tx.apply_sorted(BUCKET, [(long.into(), Some(key(0)))]), Err(Error::KeyTooLarge));
+    assert_matches!(tx.set_fill_percent(b"absent", 90), Err(Error::BucketNotFound));
 }

@@ -1,5 +1,6 @@
 //! Disks that fail, are full or locked, and incorrect calls.
 
+use std::assert_matches;
 use std::io;
 use std::path::Path;
 
@@ -31,9 +32,9 @@ fn a_failed_sync_poisons_the_database() {
         let db = open(&disk, &Options::default()).unwrap();
         put(&db, "a", 10).unwrap();
         disk.inject(fault(Operation::Sync, after));
-        assert!(matches!(put(&db, "b", 10), Err(Error::Io { .. })));
-        assert!(matches!(put(&db, "c", 10), Err(Error::Poisoned)));
-        assert!(matches!(db.shrink(10).err(), Some(Error::Poisoned)));
+        assert_matches!(put(&db, "b", 10), Err(Error::Io { .. }));
+        assert_matches!(put(&db, "c", 10), Err(Error::Poisoned));
+        assert_matches!(db.shrink(10).err(), Some(Error::Poisoned));
         assert!(db.stats().poisoned);
         assert_eq!((get(&db, "a"), get(&db, "b")), (Some(10), None), "readers must still see the last commit");
         drop(db);
@@ -52,10 +53,7 @@ fn a_full_disk_does_not_poison_the_database() {
     disk.set_capacity(Some(disk.used() + 20_000));
     for _ in 0..3 {
         let error = put(&db, "large", 100_000).err();
-        assert!(
-            matches!(&error, Some(Error::Io { source, .. }) if source.kind() == io::ErrorKind::StorageFull),
-            "{error:?}"
-        );
+        assert_matches!(&error, Some(Error::Io { source, .. }) if source.kind() == io::ErrorKind::StorageFull);
         assert_sound(&db, "after a refused commit");
     }
     assert_eq!((get(&db, "a"), get(&db, "large")), (Some(10), None));
@@ -77,24 +75,24 @@ fn a_failed_write_of_the_meta_page_poisons_the_database() {
     put(&db, "a", 13).unwrap();
     let per_commit = disk.counters().writes - writes;
     disk.inject(fault(Operation::Write, per_commit - 1));
-    assert!(matches!(put(&db, "a", 14), Err(Error::Io { action: "write a meta page", .. })));
-    assert!(matches!(put(&db, "a", 15), Err(Error::Poisoned)));
+    assert_matches!(put(&db, "a", 14), Err(Error::Io { action: "write a meta page", .. }));
+    assert_matches!(put(&db, "a", 15), Err(Error::Poisoned));
 }
 
 #[test]
 fn the_file_is_locked_against_other_processes() {
     let disk = MemDisk::new(3);
     let db = open(&disk, &Options::default()).unwrap();
-    assert!(matches!(open(&disk, &Options::default()).err(), Some(Error::Locked)));
+    assert_matches!(open(&disk, &Options::default()).err(), Some(Error::Locked));
     let read_only = Options { read_only: true, ..Options::default() };
-    assert!(matches!(open(&disk, &read_only).err(), Some(Error::Locked)));
+    assert_matches!(open(&disk, &read_only).err(), Some(Error::Locked));
     put(&db, "a", 1).unwrap();
     let reader = db.read();
     drop(db);
-    assert!(matches!(open(&disk, &read_only).err(), Some(Error::Locked)), "an open reader keeps the file locked");
+    assert_matches!(open(&disk, &read_only).err(), Some(Error::Locked), "an open reader keeps the file locked");
     drop(reader);
     let (one, two) = (open(&disk, &read_only).unwrap(), open(&disk, &read_only).unwrap());
-    assert!(matches!(one.write().err(), Some(Error::ReadOnly)));
+    assert_matches!(one.write().err(), Some(Error::ReadOnly));
     assert_eq!(get(&two, "a"), Some(1));
     assert!(one.check().unwrap().is_ok());
 }
@@ -103,7 +101,7 @@ fn the_file_is_locked_against_other_processes() {
 fn only_one_write_transaction_is_open() {
     let db = open(&MemDisk::new(3), &Options::default()).unwrap();
     let tx = db.write().unwrap();
-    assert!(matches!(db.write().err(), Some(Error::WriterBusy)));
+    assert_matches!(db.write().err(), Some(Error::WriterBusy));
     drop(tx);
     assert!(db.write().is_ok());
 }
@@ -112,7 +110,7 @@ fn only_one_write_transaction_is_open() {
 fn read_only_mode_creates_no_file() {
     let disk = MemDisk::new(3);
     let read_only = Options { read_only: true, ..Options::default() };
-    assert!(matches!(open(&disk, &read_only).err(), Some(Error::Io { .. })));
+    assert_matches!(open(&disk, &read_only).err(), Some(Error::Io { .. }));
     assert!(!disk.exists(Path::new(PATH)).unwrap());
 }
 
@@ -121,14 +119,14 @@ fn invalid_calls_are_refused() {
     let db = open(&MemDisk::new(3), &Options::default()).unwrap();
     let mut tx = db.write().unwrap();
     let (key, value) = (Bytes::from("k"), Bytes::from("v"));
-    assert!(matches!(tx.put(b"b", key.clone(), value.clone()), Err(Error::BucketNotFound)));
-    assert!(matches!(tx.delete(b"b", key.clone()), Err(Error::BucketNotFound)));
-    assert!(matches!(tx.delete_bucket(b"b"), Err(Error::BucketNotFound)));
-    assert!(matches!(tx.create_bucket_if_missing(b""), Err(Error::BucketNameRequired)));
+    assert_matches!(tx.put(b"b", key.clone(), value.clone()), Err(Error::BucketNotFound));
+    assert_matches!(tx.delete(b"b", key.clone()), Err(Error::BucketNotFound));
+    assert_matches!(tx.delete_bucket(b"b"), Err(Error::BucketNotFound));
+    assert_matches!(tx.create_bucket_if_missing(b""), Err(Error::BucketNameRequired));
     tx.create_bucket_if_missing(b"b").unwrap();
-    assert!(matches!(tx.put(b"b", Bytes::new(), value.clone()), Err(Error::KeyRequired)));
+    assert_matches!(tx.put(b"b", Bytes::new(), value.clone()), Err(Error::KeyRequired));
     let long = Bytes::from(vec![1; bolt::KEY_BYTES_MAX + 1]);
-    assert!(matches!(tx.put(b"b", long.clone(), value.clone()), Err(Error::KeyTooLarge)));
+    assert_matches!(tx.put(b"b", long.clone(), value.clone()), Err(Error::KeyTooLarge));
     tx.put(b"b", long.slice(1..), value).unwrap();
     tx.commit().unwrap();
     assert_sound(&db, "with the longest key");

@@ -1,5 +1,6 @@
 //! Files written by etcd and bbolt.
 
+use std::assert_matches;
 use std::path::Path;
 
 use crate::common::{PATH, assert_sound, content, open};
@@ -110,10 +111,10 @@ fn a_nested_bucket_cannot_be_replaced_by_a_value() {
         } else {
             tx.put(b"a", key, Bytes::new()).unwrap()
         }
-        assert!(matches!(tx.commit(), Err(Error::IncompatibleValue)));
+        assert_matches!(tx.commit(), Err(Error::IncompatibleValue));
         assert_sound(&db, "after a refused commit");
     }
-    assert!(matches!(bolt::compact_into(&db.read(), &open_bytes(ETCD_3_5).1), Err(Error::IncompatibleValue)));
+    assert_matches!(bolt::compact_into(&db.read(), &open_bytes(ETCD_3_5).1), Err(Error::IncompatibleValue));
 }
 
 #[test]
@@ -122,7 +123,7 @@ fn deleting_a_bucket_frees_its_nested_buckets() {
     let mut tx = db.write().unwrap();
     tx.delete_bucket(b"a").unwrap();
     tx.delete_bucket(b"small").unwrap();
-    assert!(matches!(tx.delete(b"a", "x".into()), Err(Error::BucketNotFound)));
+    assert_matches!(tx.delete(b"a", "x".into()), Err(Error::BucketNotFound));
     tx.commit().unwrap();
     assert_sound(&db, "after the deletion");
     assert_eq!(db.read().buckets().unwrap(), ["empty"]);

@@ -1,5 +1,6 @@
 //! The ways to create and open a file, and what each of them reads.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -78,7 +79,7 @@ fn a_short_read_does_not_make_the_older_meta_page_the_newest() {
         disk.inject(Fault { operation: Operation::Read, after, times: 1, error: io::ErrorKind::UnexpectedEof });
         match open(&disk, &read_only(uncached())) {
             Ok(db) => assert_eq!(db.stats().txid, 1, "after {after} reads"),
-            Err(error) => assert!(matches!(error, Error::Io { .. }), "{error}"),
+            Err(error) => assert_matches!(error, Error::Io { .. }, "{error}"),
         }
         disk.clear_faults();
     }

@@ -1,5 +1,6 @@
 //! Reading around damaged pages, and replacing them.
 
+use std::assert_matches;
 use std::convert::Infallible;
 use std::io;
 use std::ops::Range;
@@ -317,5 +318,5 @@ fn ascending_keys_get_a_new_leaf_after_an_unreadable_one() {
     let spy = Spy::new(image.disk());
     let db = spy.open_db(uncached()).unwrap();
     spy.fail_reads_of(105);
-    assert!(matches!(append(&db, BUCKET, &[]), Err(Error::Io { .. })), "the leaf may be sound");
+    assert_matches!(append(&db, BUCKET, &[]), Err(Error::Io { .. }), "the leaf may be sound");
 }

@@ -1,5 +1,6 @@
 //! What each single step of a defragmentation does (README.md, "Defragmentation"), in files that are laid out by hand.
 
+use std::assert_matches;
 use std::io;
 
 use bolt::{Db, Error, Options, ShrinkProgress, Shrinker};
@@ -334,7 +335,7 @@ fn a_step_that_fails_to_read_or_write_pages_leaves_the_free_pages_right() {
             assert!(others > 6, "a failure of access {others} was ignored");
             break;
         };
-        assert!(matches!(error, Error::Io { .. }), "{error}");
+        assert_matches!(error, Error::Io { .. }, "{error}");
         assert_eq!(db.free_pages().unwrap(), free, "after {others} accesses");
         assert_eq!(db.shrink(10).unwrap().moved, 3);
     }

@@ -89,7 +89,7 @@ fn finishes(test: impl FnOnce() + Send + 'static) {
         test();
         done.send(()).unwrap();
     });
-    if wait.recv_timeout(Duration::from_secs(120)) == Err(mpsc::RecvTimeoutError::Timeout) {
+    if wait.recv_timeout(Duration::from_mins(2)) == Err(mpsc::RecvTimeoutError::Timeout) {
         panic!("a reader and the writer have blocked each other");
     }
     if let Err(panic) = thread.join() {

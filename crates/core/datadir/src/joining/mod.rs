@@ -35,7 +35,7 @@ pub const CALL_WINDOW: Duration = Duration::from_secs(2);
 const REMOVALS_MAX: u32 = 4;
 /// A member that was removed this many times within [`REJOIN_WINDOW`] waits before it joins again.
 const RECENT_SET_ASIDES_MAX: usize = 3;
-const REJOIN_WINDOW: Duration = Duration::from_secs(3600);
+const REJOIN_WINDOW: Duration = Duration::from_hours(1);
 /// A member stops if it has this many old data directories.
 const SET_ASIDES_MAX: usize = wal::aside::KEPT_MAX;
 

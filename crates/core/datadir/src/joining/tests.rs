@@ -1,6 +1,7 @@
 //! Single decisions. `sim --operator` runs them together, under faults.
 
 use super::*;
+use std::assert_matches;
 
 fn joiner(number: u64) -> Joiner {
     Joiner {
@@ -95,7 +96,7 @@ fn an_agreement_binds_until_each_founder_is_accounted_for() {
     with(Answer::Empty(joiner(3).offer(&record(9))), "Agree", "disk9");
     let begun = Survey { founded: vec![founding.cluster_id()], ..survey(&[Answer::Nothing("silent".into())]) };
     assert_eq!(joiner(1).decide(&agreed(1), &begun), Step::Found(founding.clone()));
-    assert!(matches!(joiner(1).decide(&record(9), &begun), Step::Wait(_)), "a new disk has agreed to nothing");
+    assert_matches!(joiner(1).decide(&record(9), &begun), Step::Wait(_), "a new disk has agreed to nothing");
 }
 
 #[test]
@@ -359,7 +360,7 @@ fn wrong_credentials_and_another_cluster_end_a_joiner() {
 fn a_member_with_only_some_of_the_urls_is_another_one() {
     let two_urls = Joiner { peer_urls: vec!["http://m1:2380".into(), "http://m1:7001".into()], ..joiner(1) };
     let step = two_urls.decide(&record(1), &survey(&[member(view(&[1, 2], &[]))]));
-    assert!(matches!(&step, Step::Refuse(why) if why.contains("has the same name")), "{step:?}");
+    assert_matches!(&step, Step::Refuse(why) if why.contains("has the same name"));
     expect(&record(1), &[member(ClusterView { leader: 1, ..view(&[1, 2], &[]) })], "Wait", "still hears");
 }
 

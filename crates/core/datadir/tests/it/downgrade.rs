@@ -115,7 +115,7 @@ fn two_steps_at_once_are_refused() {
 fn the_lower_storage_version_is_reported_only_when_it_is_durable() {
     // With this interval, only the downgrade itself causes a commit.
     let slow = |disk: &MemDisk, compat| BootOptions {
-        backend_batch_interval: Duration::from_secs(3600),
+        backend_batch_interval: Duration::from_hours(1),
         wal_segment_bytes: 1 << 16,
         ..at(disk, compat)
     };

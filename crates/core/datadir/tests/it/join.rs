@@ -1,6 +1,7 @@
 //! Bootstrapping and joining: the identity of a new member, its checks with the other members, and an empty log that
 //! the leader fills.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,15 +154,12 @@ fn a_member_that_the_running_cluster_would_never_accept_does_not_bootstrap() {
         new_cluster.members.iter().cloned().partition(|member| member.id == new_cluster.member_id);
     assert!(new_cluster.check_not_bootstrapped(same, &answer).is_ok(), "no member has started yet");
     answer[0].client_urls = vec!["http://a:2379".into()];
-    assert!(matches!(new_cluster.check_not_bootstrapped(same, &answer), Err(BootError::RemovedBeforeJoining { .. })));
+    assert_matches!(new_cluster.check_not_bootstrapped(same, &answer), Err(BootError::RemovedBeforeJoining { .. }));
     assert!(new_cluster.check_not_bootstrapped(other, &answer).is_ok());
     own[0].id = 7;
     answer.append(&mut own);
     for id in [same, other] {
-        assert!(matches!(
-            new_cluster.check_not_bootstrapped(id, &answer),
-            Err(BootError::AddedToExisting { member: 7 })
-        ));
+        assert_matches!(new_cluster.check_not_bootstrapped(id, &answer), Err(BootError::AddedToExisting { member: 7 }));
     }
     answer[1].client_urls = vec!["http://b:2379".into()];
     assert!(
@@ -293,5 +291,5 @@ fn an_old_database_is_not_joined_with() {
     old.stop();
     disk.remove_dir_all(Path::new("/data/member/wal")).unwrap();
     let error = boot(joining(&disk, running()), node::Now { monotonic: Duration::ZERO, unix_millis: 0 }).err().unwrap();
-    assert!(matches!(error, BootError::LogMissing { .. }), "{error}");
+    assert_matches!(error, BootError::LogMissing { .. }, "{error}");
 }

@@ -1,5 +1,6 @@
 //! The turns of the log writer and of the driver, and reading entries back from the log.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use datadir::boot::{BootOptions, BootedMember, boot};
@@ -241,5 +242,5 @@ fn a_turn_of_the_driver_sorts_all_actions_by_their_receivers() {
     booted.node.handle(Event::RemovedFromCluster, later);
     flush_node(&mut booted.node, later, &mut output);
     assert!(matches!(output.log[..], [LogMessage::Batch(_), LogMessage::Batch(_), LogMessage::Close]));
-    assert!(matches!(output.end, Some(End::Stopped { removed: true })));
+    assert_matches!(output.end, Some(End::Stopped { removed: true }));
 }

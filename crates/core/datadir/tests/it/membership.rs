@@ -1,6 +1,7 @@
 //! The source of membership at a start: the v2 tree below cluster version 3.6, the buckets from there on. Conf changes
 //! between snapshot and consistent index must count once in both cases. Also covers `--force-new-cluster`.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ fn add_learner(member: &mut Member, url: &str) -> u64 {
     let description = Description { id, peer_urls: vec![url.into()], is_learner: true, ..Description::default() };
     let context = ChangeContext { member: description, is_promote: false }.to_json().into();
     let outcome = change(member, ConfChangeType::ConfChangeAddLearnerNode, id, context);
-    assert!(matches!(outcome, NodeResponse::ConfChanged(Ok(ApplyResponse::Members { .. }))), "{outcome:?}");
+    assert_matches!(outcome, NodeResponse::ConfChanged(Ok(ApplyResponse::Members { .. })));
     id
 }
 
@@ -90,7 +91,7 @@ fn goes_through(compat: Version) {
     drop(view);
     assert_eq!(member.get("k").as_deref(), Some("changed"));
     let outcome = change(&mut member, ConfChangeType::ConfChangeRemoveNode, learner, Bytes::new());
-    assert!(matches!(outcome, NodeResponse::ConfChanged(Ok(_))), "{outcome:?}");
+    assert_matches!(outcome, NodeResponse::ConfChanged(Ok(_)));
     let outcome = change(&mut member, ConfChangeType::ConfChangeRemoveNode, learner, Bytes::new());
     assert_eq!(outcome, NodeResponse::ConfChanged(Err(ClientError::MemberNotFound.into())));
     let outcome = change(&mut member, ConfChangeType::ConfChangeRemoveNode, own, Bytes::new());

@@ -1,5 +1,6 @@
 //! Starts with combinations of log, snapshot files and databases that crashes, copies and clean-ups can leave.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -150,7 +151,7 @@ fn a_database_older_than_the_snapshot_is_refused() {
     copy.read_exact_at(0, &mut bytes).unwrap();
     write(&disk, &db, &bytes);
     let error = Member::start(boot_options(&disk, Version::V3_7)).err().unwrap();
-    assert!(matches!(error, BootError::DbUnfit { fault: DbFault::Behind { .. }, .. }), "{error}");
+    assert_matches!(error, BootError::DbUnfit { fault: DbFault::Behind { .. }, .. }, "{error}");
 }
 
 /// The member crashed after it had recorded the leader's snapshot in the log, but before installing it.

@@ -1,5 +1,6 @@
 //! The tools that read, copy and convert the files of a stopped member.
 
+use std::assert_matches;
 use std::path::Path;
 
 use datadir::restore::{
@@ -68,7 +69,7 @@ fn reading_tools_correct_one_wrong_byte_and_refuse_more() {
         damage(&disk, DB, "needle", bytes);
         hashes(&disk)
     });
-    assert!(matches!(correctable, (Some(_), Some(_))));
+    assert_matches!(correctable, (Some(_), Some(_)));
     assert_eq!((correctable, broken), (hashes(&sound), (None, None)));
 }
 
@@ -127,7 +128,7 @@ fn a_downgrade_names_a_higher_cluster_version_and_needs_force_without_a_log() {
     assert_eq!(down(&disk, true).unwrap(), done(Some(Obstacle::LogNeeds(Version::V3_7)), Some(Version::V3_7)));
 
     let without_term = five_entries().of_release(Version::V3_4).directory(5, 5);
-    assert!(matches!(down(&without_term, true), Err(ToolError::NoStorageVersion)));
+    assert_matches!(down(&without_term, true), Err(ToolError::NoStorageVersion));
 }
 
 fn backup_options(disk: &MemDisk, with_v3: bool) -> BackupOptions {
@@ -167,7 +168,7 @@ fn a_backup_that_would_lack_all_keys_is_refused() {
         let disk = empty_dir();
         history.write_log(&disk, snapshot_index, history.entries.len() as u64);
         let _running = history.up_to(applied).write_database(&disk);
-        assert!(matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys)), "{snapshot_index} {applied}");
+        assert_matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys), "{snapshot_index} {applied}");
         assert!(!disk.exists(Path::new("/copy")).unwrap());
     }
     back_up(&History::founded_by(&[1]).directory(1, 1), false).expect("nothing is lost");
@@ -216,7 +217,7 @@ fn a_backup_keeps_the_snapshot_and_what_others_have_put_into_its_target() {
     back_up(&disk, false).unwrap();
     assert_eq!(read(&disk, "/copy/member/notes"), b"kept");
     assert_eq!(wal::valid_snapshot_records(&disk, Path::new("/copy/member/wal")).unwrap().last().unwrap().index, 4);
-    assert!(matches!(back_up(&disk, true), Err(ToolError::Wal(WalError::Exists { .. }))));
+    assert_matches!(back_up(&disk, true), Err(ToolError::Wal(WalError::Exists { .. })));
 
     // The same directory, as an interrupted backup leaves it.
     write(&disk, "/copy/unfinished-restore", b"");
@@ -227,6 +228,6 @@ fn a_backup_keeps_the_snapshot_and_what_others_have_put_into_its_target() {
 #[test]
 fn a_backup_without_any_key_is_made_only_on_request() {
     let disk = five_entries().directory(5, 5);
-    assert!(matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys)));
+    assert_matches!(back_up(&disk, false), Err(ToolError::OnlyV3Keys));
     backup(&BackupOptions { may_be_empty: true, ..backup_options(&disk, false) }).unwrap();
 }

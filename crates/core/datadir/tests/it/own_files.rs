@@ -1,5 +1,6 @@
 //! Quorate's own files beside files of etcd that scripts have copied, swapped and deleted.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -150,7 +151,7 @@ fn a_lost_last_segment_is_noticed_without_the_database() {
         assert!(segments.len() > 1, "{segments:?}");
         disk.remove_file(&dir().wal().join(segments.last().unwrap())).unwrap();
         let error = value_at_start(&disk).unwrap_err();
-        assert!(matches!(error, BootError::LogBehindMark { .. }), "{error}");
+        assert_matches!(error, BootError::LogBehindMark { .. }, "{error}");
         assert!(error.to_string().contains("`rm /data/member/log-commit`"), "{error}");
     }
 }

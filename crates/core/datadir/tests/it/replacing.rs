@@ -1,5 +1,6 @@
 //! Another member's database takes the place of the own one: in a repair, or with the snapshot of a leader.
 
+use std::assert_matches;
 use std::path::Path;
 use std::time::Duration;
 
@@ -138,7 +139,7 @@ fn data_that_may_be_the_newest_is_kept_for_good_up_to_a_limit() {
 
     (0..KEPT_MAX).for_each(|_| drop(dir().begin_aside(&disk, Reason::Differed, 1).unwrap()));
     assert_eq!(reason(true), None);
-    assert!(matches!(install(&disk), Err(RepairError::NotKept(_))));
+    assert_matches!(install(&disk), Err(RepairError::NotKept(_)));
 }
 
 #[test]

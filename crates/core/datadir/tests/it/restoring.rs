@@ -1,5 +1,6 @@
 //! What a restore makes of its source, and what it tells the operator about it.
 
+use std::assert_matches;
 use std::path::Path;
 
 use datadir::boot::InitialMember;
@@ -73,7 +74,7 @@ fn a_wrong_hash_is_ignored_only_on_request() {
     let disk = save(&five_entries());
     disk.corrupt(Path::new("/saved"), read(&disk, "/saved").len() as u64 - 1, 1).unwrap();
     let checked = restore(&RestoreOptions { skip_hash_check: false, ..options(&disk, "/saved") });
-    assert!(matches!(checked, Err(ToolError::WrongChecksum { .. })));
+    assert_matches!(checked, Err(ToolError::WrongChecksum { .. }));
     assert!(!disk.exists(Path::new("/new")).unwrap());
     restore(&options(&disk, "/saved")).unwrap();
     assert_eq!(value_of_b(&disk), "needle");
@@ -102,9 +103,9 @@ fn an_id_of_the_old_cluster_is_reported_if_that_had_several_members() {
 fn a_target_is_refused_unless_it_is_certainly_empty() {
     let disk = save(&five_entries());
     let into_file = RestoreOptions { data_dir: "/saved".into(), ..options(&disk, "/saved") };
-    assert!(matches!(check_restore(&into_file), Err(ToolError::DataDirNotEmpty { .. })));
+    assert_matches!(check_restore(&into_file), Err(ToolError::DataDirNotEmpty { .. }));
     disk.create_dir_all(Path::new("/new"), 0o700).unwrap();
-    assert!(matches!(restore(&options(&disk, "/nothing")), Err(ToolError::NoFile { .. })));
+    assert_matches!(restore(&options(&disk, "/nothing")), Err(ToolError::NoFile { .. }));
     assert!(disk.exists(Path::new("/new")).unwrap(), "a failure removes only what the restore has created");
     restore(&options(&disk, "/saved")).unwrap();
 }
@@ -125,7 +126,7 @@ fn the_database_of_a_member_is_restored_by_its_checksums() {
     assert!(warnings.len() == 1 && warnings[0].ends_with("has the right content"), "{warnings:?}");
     assert_eq!(value_of_b(&correctable), "needle");
     damage(&broken, DB, "needle", 5);
-    assert!(matches!(restore(&options(&broken, DB)), Err(ToolError::Bolt(error)) if error.is_corruption()));
+    assert_matches!(restore(&options(&broken, DB)), Err(ToolError::Bolt(error)) if error.is_corruption());
 }
 
 #[test]

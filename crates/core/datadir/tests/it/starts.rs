@@ -1,5 +1,6 @@
 //! Starts with directories in which log, snapshot files and database do not quite match.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,7 +89,7 @@ fn a_removed_member_does_not_start_again() {
     store.committed(committed);
     drop(store);
     let error = refusal(&disk);
-    assert!(matches!(error, BootError::Removed), "{error}");
+    assert_matches!(error, BootError::Removed, "{error}");
     assert_eq!(error.to_string(), "the member has been permanently removed from the cluster");
 }
 
@@ -152,7 +153,7 @@ fn a_lost_database_is_missed_each_time() {
         }
         // the log alone is not sufficient either, if the snapshot files are missing too
         remove_all(&disk, "/data/member/snap", ".snap");
-        assert!(matches!(refusal(&disk), BootError::DbUnfit { .. }), "{fault}");
+        assert_matches!(refusal(&disk), BootError::DbUnfit { .. }, "{fault}");
     }
     assert_eq!(start(&whole).get("k").as_deref(), Some("19"));
 }

@@ -1,6 +1,7 @@
 //! The offline tools: a member's snapshot can be restored into a directory that starts, and damage and mistakes are
 //! refused with etcd's messages.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -193,7 +194,7 @@ fn a_backup_begins_a_cluster_of_its_own() {
         })
     };
     copy_to("/without", false).unwrap();
-    assert!(matches!(copy_to("/with", true), Err(ToolError::Locked { .. })), "the member is running");
+    assert_matches!(copy_to("/with", true), Err(ToolError::Locked { .. }), "the member is running");
     member.stop();
     copy_to("/with", true).unwrap();
     assert!(copy_to("/with", true).is_err(), "existing files must not be overwritten");
@@ -233,11 +234,11 @@ fn a_restore_accepts_and_keeps_what_quorate_has_left_beside_a_deleted_member() {
     }
     for path in of_etcd.iter().map(path_of).chain(["/data/notes".to_owned()]) {
         write(&disk, &path, b"foreign");
-        assert!(matches!(restore(&restoring(&disk, "/data")), Err(ToolError::DataDirNotEmpty { .. })), "{path}");
+        assert_matches!(restore(&restoring(&disk, "/data")), Err(ToolError::DataDirNotEmpty { .. }), "{path}");
         disk.remove_file(Path::new(&path)).unwrap();
     }
     let failed = datadir::restore::restore_with(&restoring(&disk, "/data"), |_| Err(ToolError::NoChecksum));
-    assert!(matches!(failed, Err(ToolError::NoChecksum)));
+    assert_matches!(failed, Err(ToolError::NoChecksum));
     restore(&restoring(&disk, "/data")).unwrap();
     assert!(leftovers.iter().all(|path| read(&disk, path) == b"kept"));
     assert_eq!(start(&disk).get("k1").as_deref(), Some("29"));
@@ -319,7 +320,7 @@ fn a_log_in_another_place_is_asked_for() {
     let told = problems(&disk, "/data");
     assert!(told.len() == 1 && told[0].text.ends_with("specify it with --wal-dir"), "{told:?}");
     let refusal = migrate(shared, Path::new("/data"), Version::V3_5, false).unwrap_err();
-    assert!(matches!(refusal, ToolError::NoLog { .. }), "{refusal}");
+    assert_matches!(refusal, ToolError::NoLog { .. }, "{refusal}");
 }
 
 #[test]
@@ -426,7 +427,7 @@ fn a_directory_is_verified_and_damage_found_where_it_is() {
     write(&disk, "/restored/member/snap/db", &db[..2 * 4096 + 100]);
     assert!(problems(&disk, "/restored").iter().any(|finding| finding.subject == "pages"));
     let nothing = VerifyOptions { disk: Arc::new(disk), data_dir: "/nothing".into(), wal_dir: None };
-    assert!(matches!(verify(&nothing, &mut |_| {}), Err(ToolError::NoFile { .. })));
+    assert_matches!(verify(&nothing, &mut |_| {}), Err(ToolError::NoFile { .. }));
 }
 
 /// A restored cluster decides its own version, so that an older release starts after a migration.
@@ -469,7 +470,7 @@ fn storage_goes_down_only_past_a_log_that_allows_it() {
     member.wait(Duration::from_secs(1));
     member.stop();
     let refused = migrate(shared.clone(), data, Version::V3_5, false).unwrap_err();
-    assert!(matches!(refused, ToolError::LogTooNew { needs: Version::V3_7, target: Version::V3_5 }), "{refused}");
+    assert_matches!(refused, ToolError::LogTooNew { needs: Version::V3_7, target: Version::V3_5 }, "{refused}");
     assert_eq!(version(), "3.7.0");
     let forced = done(Version::V3_7, Some(Obstacle::LogNeeds(Version::V3_7)), Some(Version::V3_7));
     assert_eq!(migrate(shared.clone(), data, Version::V3_5, true).unwrap(), forced);
@@ -478,7 +479,7 @@ fn storage_goes_down_only_past_a_log_that_allows_it() {
     assert_eq!(version(), "3.6.0");
     assert_eq!(problems(&disk, "/data"), []);
     let unknown: Version = "3.9.0".parse().unwrap();
-    assert!(matches!(migrate(shared.clone(), data, unknown, false), Err(ToolError::NoSuchTarget { .. })));
+    assert_matches!(migrate(shared.clone(), data, unknown, false), Err(ToolError::NoSuchTarget { .. }));
     assert_eq!(
         migrate(shared.clone(), data, unknown, true).unwrap(),
         done(Version::V3_6, Some(Obstacle::UnknownTarget), None)

@@ -1,5 +1,6 @@
 //! The findings of `etcdutl verify`, for directories with exactly one thing wrong.
 
+use std::assert_matches;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -158,7 +159,7 @@ fn a_damaged_page_is_found_also_while_the_member_runs() {
         let disk = empty_dir();
         five_entries().write_log(&disk, 0, 5);
         let state = five_entries().write_database(&disk);
-        assert!(matches!(verify(&options(&disk, "/data"), &mut |_| {}), Err(ToolError::Locked { .. })));
+        assert_matches!(verify(&options(&disk, "/data"), &mut |_| {}), Err(ToolError::Locked { .. }));
         expect(&findings_while_running(&disk).unwrap(), &[RUNS]);
         damage(&disk, DB, "needle", bytes);
         expect(&findings_while_running(&disk).unwrap(), &[RUNS, expected]);
@@ -166,7 +167,7 @@ fn a_damaged_page_is_found_also_while_the_member_runs() {
         expect(&findings(&disk), &[expected]);
 
         disk.remove_file(&dir().checksums()).unwrap();
-        assert!(matches!(findings_while_running(&disk), Err(ToolError::Locked { .. })));
+        assert_matches!(findings_while_running(&disk), Err(ToolError::Locked { .. }));
     }
 }
 

@@ -1,6 +1,7 @@
 //! Set-ups that work now, and fail at the next start or the next loss.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn the_flag_that_forces_a_new_cluster_counts_beside_other_members() {
@@ -52,7 +53,7 @@ fn data_without_a_durable_copy_is_reported_but_is_not_critical() {
     let setting = Setting { name: "unsafe-no-fsync".into(), value: "on".into() };
     cluster.facts.iter_mut().for_each(|facts| facts.settings.push(setting.clone()));
     let findings = diagnose(&cluster).findings;
-    assert!(matches!(&findings[..], [one] if one.kind == "no-syncs" && !one.critical), "{findings:?}");
+    assert_matches!(&findings[..], [one] if one.kind == "no-syncs" && !one.critical, "{findings:?}");
 }
 
 #[test]

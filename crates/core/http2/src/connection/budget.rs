@@ -19,7 +19,7 @@ impl Bucket {
 
     fn take(&mut self, now: Instant, reason: &'static str) -> Result<(), ConnectionError> {
         if self.left == 0 {
-            let elapsed = now.saturating_duration_since(self.filled).min(Duration::from_secs(3600));
+            let elapsed = now.saturating_duration_since(self.filled).min(Duration::from_hours(1));
             let gained = elapsed.as_millis() * u128::from(self.per_second) / 1000;
             self.left = u32::try_from(gained).unwrap_or(u32::MAX).min(self.burst);
             self.filled = now;

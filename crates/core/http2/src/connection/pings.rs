@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 /// Early pings that are tolerated until something is sent again.
 const STRIKES_MAX: u32 = 2;
 /// The minimum interval while there is no call.
-const IDLE_INTERVAL: Duration = Duration::from_secs(2 * 3600);
+const IDLE_INTERVAL: Duration = Duration::from_hours(2);
 
 #[derive(Debug)]
 pub(super) struct PingPolicy {

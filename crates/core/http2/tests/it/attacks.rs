@@ -5,6 +5,7 @@ use crate::frames::*;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http2::{Config, ConnectionError, ErrorCode, Event};
+use std::assert_matches;
 
 /// Runs `attack`, and fails if it takes this much memory at any time.
 fn within(bytes_max: u64, attack: impl FnOnce()) {
@@ -79,7 +80,7 @@ fn a_header_bomb_is_refused_without_its_memory() {
     let value = [&[0x40, 1, b'a', 0x7f, 0xa1, 0x1e][..], &[b'x'; 4000]].concat();
     let block = [&POST[..], &value, &[0xbe; 12_000]].concat();
     within(2 << 20, || server.receive(&frame(HEADERS, END_HEADERS | END_STREAM, 1, &block)).expect("a request"));
-    assert!(matches!(server.events()[..], [Event::OversizedRequest { stream: 1 }]));
+    assert_matches!(server.events()[..], [Event::OversizedRequest { stream: 1 }]);
 }
 
 #[test]

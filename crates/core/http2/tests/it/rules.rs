@@ -4,6 +4,7 @@ use crate::frames::*;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http2::{Config, ErrorCode, Event};
+use std::assert_matches;
 
 /// Feeds frames to a connection. Returns its error, or the codes of the streams that were reset.
 fn outcome(bytes: &[u8]) -> Result<Vec<(u32, u32)>, ErrorCode> {
@@ -148,10 +149,10 @@ fn interleaved_requests_are_announced_whole() {
     assert!(server.connection.next_event().is_none());
     // Once the request was taken, its data is an event of its own.
     server.receive(&[open(5), open(7)].concat()).expect("valid");
-    assert!(matches!(server.connection.next_event(), Some(Event::Request(_))));
+    assert_matches!(server.connection.next_event(), Some(Event::Request(_)));
     server.receive(&[data(5), data(7)].concat()).expect("valid");
-    assert!(matches!(server.connection.next_event(), Some(Event::Request(request)) if request.is_complete));
-    assert!(matches!(server.connection.next_event(), Some(Event::Data { stream: 5, is_complete: true, .. })));
+    assert_matches!(server.connection.next_event(), Some(Event::Request(request)) if request.is_complete);
+    assert_matches!(server.connection.next_event(), Some(Event::Data { stream: 5, is_complete: true, .. }));
 }
 
 #[test]

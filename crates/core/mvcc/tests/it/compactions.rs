@@ -1,5 +1,6 @@
 //! More compactions than can wait to be swept separately.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ fn the_oldest_are_swept_as_one_and_the_newest_leave_their_hashes() {
             // the index is compacted last
             let through = one_by_one.next_sweep_stage();
             if matches!(through, SweepStage::Index { .. }) {
-                assert!(matches!(one_by_one.sweep(1000).unwrap(), SweepProgress::Finished { .. }));
+                assert_matches!(one_by_one.sweep(1000).unwrap(), SweepProgress::Finished { .. });
             }
         }
     }

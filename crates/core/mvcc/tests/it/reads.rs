@@ -113,7 +113,7 @@ impl Filled {
     fn watch_previous(&self, start_revision: i64) -> (Hub, StreamId) {
         let view = self.store.reader().view();
         let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
-        let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+        let stream = hub.open_stream(Duration::ZERO, Duration::from_mins(10));
         let (key, range_end) = ("/k/".into(), "/k0".into());
         let request = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
         hub.create(stream, &request, view.revision());
@@ -124,7 +124,7 @@ impl Filled {
     fn resume(&self, key: &[u8], range_end: &[u8]) -> usize {
         let view = self.store.reader().view();
         let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
-        let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+        let stream = hub.open_stream(Duration::ZERO, Duration::from_mins(10));
         let (key, range_end) = (key.to_vec().into(), range_end.to_vec().into());
         hub.create(
             stream,
@@ -216,7 +216,7 @@ fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
 fn a_large_revision_with_cold_values_holds_up_no_other_watcher() {
     let mut filled = Filled::new();
     let (mut hub, stream) = filled.watch_previous(0);
-    let other_stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let other_stream = hub.open_stream(Duration::ZERO, Duration::from_mins(10));
     let other_watcher = WatchCreateRequest { key: key(499).into(), ..Default::default() };
     hub.create(other_stream, &other_watcher, filled.store.image().revision());
     let batch = filled.delete_cold_keys(500);
@@ -246,7 +246,7 @@ fn a_slice_of_history_ends_before_it_has_read_many_large_neighbours() {
     filled.commit();
     let view = filled.store.reader().view();
     let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
-    let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let stream = hub.open_stream(Duration::ZERO, Duration::from_mins(10));
     let request = WatchCreateRequest { key: "/small".into(), start_revision: 1, ..Default::default() };
     hub.create(stream, &request, view.revision());
     let mut events = 0;
@@ -294,7 +294,7 @@ fn watchers_of_overlapping_ranges_share_their_reads() {
     filled.commit();
     let view = filled.store.reader().view();
     let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
-    let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let stream = hub.open_stream(Duration::ZERO, Duration::from_mins(10));
     let no_puts = vec![FilterType::Noput as i32];
     for first in (0..KEYS).step_by(20) {
         let (key, range_end, filters) = (key(first).into(), "/k0".into(), no_puts.clone());

@@ -13,7 +13,7 @@ use proto::raftpb::Message;
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The delay is reset after this time without a snapshot.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
+const FORGOTTEN_AFTER: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 struct PeerSnapshots {

@@ -59,6 +59,7 @@ fn read(conf_state: &ConfState) -> Result<Configuration, ConfChangeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn conf_state(lists: [&[u64]; 4], auto_leave: bool) -> ConfState {
         let [voters, learners, voters_outgoing, learners_next] = lists.map(<[u64]>::to_vec);
@@ -97,7 +98,7 @@ mod tests {
             [&[1, 2], &[], &[1, 2], &[2]],
         ];
         for lists in cases {
-            assert!(matches!(restored(&conf_state(lists, false)), Err(ConfChangeError::Inconsistent(_))), "{lists:?}");
+            assert_matches!(restored(&conf_state(lists, false)), Err(ConfChangeError::Inconsistent(_)), "{lists:?}");
         }
         assert!(restored(&conf_state([&[1], &[], &[], &[]], true)).is_err());
     }

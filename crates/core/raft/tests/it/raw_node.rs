@@ -6,6 +6,7 @@ use proto::raftpb::{
     Snapshot, SnapshotMetadata,
 };
 use raft::{ConfChangeError, Config, Error, MemoryStorage, Peer, RawNode, Ready, RoleName, Storage, StorageError};
+use std::assert_matches;
 
 use crate::describe;
 
@@ -77,10 +78,10 @@ fn bootstraps_a_cluster() {
 #[test]
 fn bootstrap_requires_peers_and_an_empty_log() {
     let mut raw = RawNode::new(config(1), MemoryStorage::new()).unwrap();
-    assert!(matches!(raw.bootstrap(&[]), Err(Error::Config(_))));
+    assert_matches!(raw.bootstrap(&[]), Err(Error::Config(_)));
     let mut raw = RawNode::new(config(1), storage(&[1])).unwrap();
     let peer = Peer { id: 1, context: Bytes::new() };
-    assert!(matches!(raw.bootstrap(&[peer]), Err(Error::Config(_))));
+    assert_matches!(raw.bootstrap(&[peer]), Err(Error::Config(_)));
 }
 
 #[test]
@@ -97,13 +98,13 @@ fn inconsistent_stored_state_is_refused() {
     assert_eq!(start(HardState::default(), 5), None);
     assert_eq!(start(hard_state(7), 0), Some(Error::CommitOutOfRange { commit: 7, last_index: 6 }));
     assert_eq!(start(hard_state(4), 0), Some(Error::CommitOutOfRange { commit: 4, last_index: 6 }));
-    assert!(matches!(start(hard_state(6), 4), Some(Error::Config(_))));
-    assert!(matches!(start(hard_state(5), 6), Some(Error::Config(_))));
+    assert_matches!(start(hard_state(6), 4), Some(Error::Config(_)));
+    assert_matches!(start(hard_state(5), 6), Some(Error::Config(_)));
 
     let mut contradiction = MemoryStorage::new();
     let conf_state = ConfState { voters: vec![1], learners: vec![1], ..Default::default() };
     contradiction.apply_snapshot(snapshot(5, conf_state)).unwrap();
-    assert!(matches!(RawNode::new(config(1), contradiction).err(), Some(Error::ConfChange(_))));
+    assert_matches!(RawNode::new(config(1), contradiction).err(), Some(Error::ConfChange(_)));
 }
 
 #[test]

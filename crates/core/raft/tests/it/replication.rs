@@ -4,6 +4,7 @@ use proto::raftpb::MessageType::*;
 use proto::raftpb::{Entry, Message};
 use raft::tracker::ProgressState;
 use raft::{Config, Error, LOCAL_APPEND_THREAD, SnapshotStatus, StorageError};
+use std::assert_matches;
 
 use crate::driven::{Driven, appends, entries, kinds, message, plain, snapshot};
 
@@ -212,7 +213,7 @@ fn a_message_is_refused_if_its_sender_cannot_have_sent_it() {
         Message { log_term: 2, index: 5, ..message(MsgApp, 2, 1) },
         Message { snapshot: Some(snapshot(0, &[1]).into()), ..message(MsgSnap, 2, 1) },
     ] {
-        assert!(matches!(node.step(malformed.clone()), Err(Error::MalformedMessage(_))), "{malformed:?}");
+        assert_matches!(node.step(malformed.clone()), Err(Error::MalformedMessage(_)), "{malformed:?}");
     }
     assert!(!node.has_ready());
 }

@@ -1,5 +1,6 @@
 //! The replicated state depends on the log alone, whatever the flags of a member are.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use prost::Message;
@@ -83,7 +84,7 @@ fn adds(machine: &mut Machine, id: u64, limit: Option<usize>) -> bool {
     let entry = addition(machine, id, limit);
     assert_eq!(machine.state.undecided_learner(&entry), None);
     let outcome = machine.apply(entry).outcome.unwrap();
-    assert!(matches!(outcome, Ok(_) | Err(ApplyError::Client(ClientError::TooManyLearners))), "{outcome:?}");
+    assert_matches!(outcome, Ok(_) | Err(ApplyError::Client(ClientError::TooManyLearners)));
     outcome.is_ok()
 }
 

@@ -6,6 +6,7 @@ use proto::etcdserverpb::{self as pb, AlarmType, request_op::Request};
 use proto::raftpb::ConfChangeType;
 use state::members::Member;
 use state::{ApplyError, ApplyResponse, Effect, ResponseMode, Version};
+use std::assert_matches;
 
 fn as_user(name: &str, request: pb::InternalRaftRequest) -> pb::InternalRaftRequest {
     let header = pb::RequestHeader { id: 1, username: name.into(), auth_revision: u64::from(!name.is_empty()) << 20 };
@@ -69,7 +70,7 @@ fn apply_order() {
         assert_eq!(refusal(&mut m, as_user("root", delete)), None);
         // an unknown action
         let unknown = m.request(as_user("root", alarm(9, AlarmType::Nospace)));
-        assert!(matches!(unknown.outcome, Some(Ok(ApplyResponse::Alarm(a))) if a.alarms.is_empty()));
+        assert_matches!(unknown.outcome, Some(Ok(ApplyResponse::Alarm(a))) if a.alarms.is_empty());
         assert_eq!(unknown.effects, []);
     }
 }
@@ -83,7 +84,7 @@ fn quota_comes_last_and_decides_nothing() {
     m.reopen();
     assert_eq!(refusal(&mut m, as_user("u", put("k"))), Some(ClientError::PermissionDenied));
     let applied = m.request(as_user("root", put("k")));
-    assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
+    assert_matches!(applied.outcome, Some(Ok(_)), "{:?}", applied.outcome);
     assert_eq!(applied.effects, [Effect::RaiseNoSpace]);
     assert_eq!(applied.revision, 2);
 }
@@ -92,7 +93,7 @@ fn quota_comes_last_and_decides_nothing() {
 fn the_quota_of_a_learner_counts_only_after_its_promotion() {
     let assert_write_passes = |m: &mut Machine| {
         let applied = m.request(put("k"));
-        assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
+        assert_matches!(applied.outcome, Some(Ok(_)), "{:?}", applied.outcome);
         assert_eq!(applied.effects, []);
     };
     let mut m = Machine::new(Version::V3_7, ResponseMode::Full);
@@ -116,7 +117,7 @@ fn a_key_that_a_sibling_deleted_is_put_with_nothing_kept() {
     let keep = pb::PutRequest { key: "a".into(), ignore_value: true, ignore_lease: true, ..Default::default() };
     let txn = pb::TxnRequest { success: vec![delete, op(Request::RequestPut(keep))], ..Default::default() };
     let applied = m.request(pb::InternalRaftRequest { txn: Some(txn), ..Default::default() });
-    assert!(matches!(applied.outcome, Some(Ok(ApplyResponse::Txn(_)))));
+    assert_matches!(applied.outcome, Some(Ok(ApplyResponse::Txn(_))));
     let kv = m.state.reader().view().get_kv(b"a", 0).unwrap().unwrap();
     assert_eq!((kv.version, kv.value.len(), kv.lease), (1, 0, 0));
 }
@@ -140,7 +141,7 @@ fn a_member_below_the_cluster_version_stops() {
         data: prost::Message::encode_to_vec(&request).into(),
         ..Default::default()
     };
-    assert!(matches!(m.state.apply(&entry), Err(state::Error::ClusterTooNew { .. })));
+    assert_matches!(m.state.apply(&entry), Err(state::Error::ClusterTooNew { .. }));
 }
 
 /// Such a snapshot may be taken before the next entry. With term 0, its receiver would refuse all later entries.
@@ -174,7 +175,7 @@ fn a_capped_member_writes_no_newer_keys() {
 fn gaps_in_the_log_are_refused() {
     let mut m = Machine::new(Version::V3_7, ResponseMode::Full);
     let entry = proto::raftpb::Entry { index: 2, term: 1, ..Default::default() };
-    assert!(matches!(m.state.apply(&entry), Err(state::Error::Gap { applied: 0, got: 2 })));
+    assert_matches!(m.state.apply(&entry), Err(state::Error::Gap { applied: 0, got: 2 }));
 }
 
 #[test]

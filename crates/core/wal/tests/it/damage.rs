@@ -1,6 +1,7 @@
 //! Flipped bits and truncated files must lead to a clear error or a repair, never to a panic or to the silent loss of
 //! synced data.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 
 use crate::common::*;
@@ -194,18 +195,18 @@ fn a_second_process_is_refused_until_the_first_has_ended() {
 fn inconsistent_snapshot_records_are_refused() {
     let disk = log();
     let mut wal = open(&disk).unwrap().wal;
-    assert!(matches!(
+    assert_matches!(
         wal.save_snapshot(&walpb::Snapshot { index: 5, term: 3, conf_state: None }),
         Err(WalError::NoConfState { index: 5 })
-    ));
+    );
     wal.save_snapshot(&record(5, 3)).unwrap();
     drop(wal);
     let read_at = |index, term| read_all(&disk, Path::new(DIR), &walpb::Snapshot { index, term, conf_state: None });
     assert_eq!(read_at(5, 3).unwrap().entries[0].index, 6);
-    assert!(matches!(read_at(5, 4), Err(WalError::SnapshotMismatch { index: 5, wanted: 4, found: 3 })));
+    assert_matches!(read_at(5, 4), Err(WalError::SnapshotMismatch { index: 5, wanted: 4, found: 3 }));
     assert!(!read_at(6, 3).unwrap().snapshot_found);
     let at = walpb::Snapshot { index: 6, term: 3, conf_state: None };
-    assert!(matches!(wal::verify(&disk, Path::new(DIR), &at), Err(WalError::SnapshotNotFound { index: 6, term: 3 })));
+    assert_matches!(wal::verify(&disk, Path::new(DIR), &at), Err(WalError::SnapshotNotFound { index: 6, term: 3 }));
 }
 
 #[test]
@@ -319,9 +320,9 @@ fn a_deleted_or_emptied_segment_is_noticed_while_a_start_needs_it() {
     for path in &all[..all.len() - 1] {
         let damaged = disk.fork(1);
         damaged.remove_file(path).unwrap();
-        assert!(matches!(needed(&damaged, 0), Err(WalError::FileNotFound { .. })), "{path:?}");
+        assert_matches!(needed(&damaged, 0), Err(WalError::FileNotFound { .. }), "{path:?}");
         write(&damaged, path, &[]);
-        assert!(matches!(needed(&damaged, 0), Err(WalError::Corrupt { .. })), "{path:?}");
+        assert_matches!(needed(&damaged, 0), Err(WalError::Corrupt { .. }), "{path:?}");
         assert_eq!(needed(&damaged, 17).unwrap(), all[all.len() - 1..], "{path:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! The directory of a member: modes, clean-up, purging.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -87,7 +88,7 @@ fn files_of_a_running_process_are_not_removed() {
     write(&disk, &under_way, b"x");
     let syncs = disk.counters().syncs;
     for _ in 0..3 {
-        assert!(matches!(dir.prepare(&disk), Err(WalError::Locked { .. })));
+        assert_matches!(dir.prepare(&disk), Err(WalError::Locked { .. }));
     }
     assert_eq!(disk.counters().syncs, syncs, "a waiting process must not sync");
     assert!(disk.exists(&under_way).unwrap());
@@ -272,7 +273,7 @@ fn a_purge_of_segments_keeps_its_limits_and_reports_only_a_foreign_lock() {
         let case = format!("keep {keep}, count {count}, locked {locked:?}");
         match removed {
             Some(removed) => assert_eq!(outcome.unwrap(), log.files[..removed], "{case}"),
-            None => assert!(matches!(outcome, Err(WalError::Locked { file }) if file == log.files[0]), "{case}"),
+            None => assert_matches!(outcome, Err(WalError::Locked { file }) if file == log.files[0], "{case}"),
         }
         let removed = removed.unwrap_or(0);
         assert_eq!(log.disk.counters().syncs - syncs, u64::from(removed > 0), "{case}");

@@ -1,6 +1,7 @@
 //! Power failures at every write, sync and directory operation. Synced records must be present afterwards; of the
 //! others, a prefix of complete records may be present.
 
+use std::assert_matches;
 use std::path::Path;
 
 use crate::common::*;
@@ -339,8 +340,8 @@ fn a_failed_sync_stops_the_log() {
     let error = std::io::ErrorKind::Other;
     disk.inject(disk::Fault { operation: disk::Operation::Sync, after: 0, times: 1, error });
     assert!(wal.sync().unwrap_err().is_io());
-    assert!(matches!(wal.sync(), Err(WalError::Stopped)));
-    assert!(matches!(wal.save(&state(1, 1, 1), &[]), Err(WalError::Stopped)));
+    assert_matches!(wal.sync(), Err(WalError::Stopped));
+    assert_matches!(wal.save(&state(1, 1, 1), &[]), Err(WalError::Stopped));
 }
 
 #[test]

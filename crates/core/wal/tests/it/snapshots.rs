@@ -1,5 +1,6 @@
 //! Snapshot records, snapshot files, and which of them a start uses.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -147,7 +148,7 @@ fn a_bad_file_is_refused_with_its_reason() {
     ] {
         write(&disk, &files.path(1, 1), &bytes);
         let error = files.read(&files.path(1, 1)).unwrap_err();
-        assert!(matches!(error, WalError::BadSnapshot { reason, .. } if reason == expected), "{bytes:?}: {error}");
+        assert_matches!(error, WalError::BadSnapshot { reason, .. } if reason == expected, "{bytes:?}: {error}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! What the writer reports, and when it writes, syncs and begins a segment.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -142,7 +143,7 @@ fn a_failed_preparation_has_no_effect_and_a_failed_new_segment_stops_the_log() {
     fail(&disk, Operation::Name, 0, ErrorKind::PermissionDenied);
     assert!(wal.begin_segment().unwrap_err().is_io());
     for outcome in [wal.flush(), wal.prepare_next(), wal.begin_segment(), wal.save_snapshot(&record(1, 1))] {
-        assert!(matches!(outcome, Err(WalError::Stopped)));
+        assert_matches!(outcome, Err(WalError::Stopped));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Credentials from files and services, and the options that sign or encrypt. Every address is that of a scripted server.
 
+use std::assert_matches;
 use std::fs;
 use std::net::TcpListener;
 
@@ -45,7 +46,7 @@ fn a_container_gets_credentials_with_its_token() {
     store.create("a", "x".into()).unwrap_err();
     assert!(server.requests.recv().unwrap().contains("x-amz-server-side-encryption-aws-kms-key-id: k"));
     let asked = Vec::from_iter(issuer.requests.try_iter());
-    assert!(matches!(&asked[..], [only] if only.contains("authorization: mine")), "{asked:?}");
+    assert_matches!(&asked[..], [only] if only.contains("authorization: mine"), "{asked:?}");
 }
 
 #[test]
@@ -94,7 +95,7 @@ fn a_token_service_that_fails_is_named_and_the_bucket_is_not_asked() {
     ];
     let start = "cannot read a: no credentials: the token service";
     let unreachable = failure("s3", &aws);
-    assert!(matches!(&unreachable, StoreError::Unavailable(why) if why.starts_with(start)), "{unreachable}");
+    assert_matches!(&unreachable, StoreError::Unavailable(why) if why.starts_with(start), "{unreachable}");
     let azure = [
         ("AZURE_STORAGE_ACCOUNT", "account"),
         ("AZURE_CLIENT_ID", "id"),

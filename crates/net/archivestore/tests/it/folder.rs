@@ -1,5 +1,6 @@
 //! An archive in a folder.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
@@ -33,7 +34,7 @@ fn objects_are_created_once_listed_in_order_and_deleted() {
     assert_eq!((store.delete("log/1/b"), store.delete("log/1/b")), (Ok(()), Ok(())));
     assert_eq!(store.get("log/1/b"), Err(StoreError::Missing("log/1/b".into())));
     assert!(!root.join("log/1").exists());
-    assert!(matches!(store.get("../archive/log/2"), Err(StoreError::Refused(_))));
+    assert_matches!(store.get("../archive/log/2"), Err(StoreError::Refused(_)));
 }
 
 #[test]
@@ -57,7 +58,7 @@ fn what_a_crash_left_long_ago_is_removed() {
     let incoming = dir.path().join(".incoming");
     fs::create_dir(&incoming).unwrap();
     fs::File::create(incoming.join("recent")).unwrap();
-    let yesterday = SystemTime::now() - Duration::from_secs(86400);
+    let yesterday = SystemTime::now() - Duration::from_hours(24);
     fs::File::create(incoming.join("old")).unwrap().set_modified(yesterday).unwrap();
     archivestore::open(dir.path().to_str().unwrap()).unwrap().create("log/1", Bytes::new()).unwrap();
     assert_eq!((incoming.join("recent").exists(), incoming.join("old").exists()), (true, false));

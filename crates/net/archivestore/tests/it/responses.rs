@@ -1,6 +1,7 @@
 //! How the documented responses of each service are understood, against a server that follows a script.
 //! `tests/faults/archive` tests with real servers.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use archive::store::{Store, StoreError};
@@ -126,7 +127,7 @@ async fn a_store_can_be_opened_and_dropped_inside_a_runtime() {
 #[test]
 fn a_service_without_conditional_writes_is_told_so() {
     let refusal = open("s3", &serve(&[(501, &error("NotImplemented"))])).create("log/1", Bytes::new()).unwrap_err();
-    assert!(matches!(&refusal, StoreError::Refused(why) if why.contains("has no conditional writes")), "{refusal}");
+    assert_matches!(&refusal, StoreError::Refused(why) if why.contains("has no conditional writes"), "{refusal}");
 }
 
 #[test]
@@ -147,7 +148,7 @@ fn a_forbidden_object_is_missing_only_if_a_listing_lacks_it() {
         open("s3", &serve(&[(403, &error("AccessDenied")), (200, &listing)])).get("descriptor")
     };
     assert_eq!(get("log/1"), Err(StoreError::Missing("descriptor".into())));
-    assert!(matches!(get("descriptor"), Err(StoreError::Refused(_))));
+    assert_matches!(get("descriptor"), Err(StoreError::Refused(_)));
 }
 
 #[test]

@@ -25,7 +25,7 @@ use crate::{ProxyPolicy, ProxyProtocol};
 /// The maximum number of idle connections to a host, as in etcd's proxy.
 const IDLE_MAX: usize = 128;
 /// Shorter than the time after which servers close idle connections.
-const IDLE_AGE_MAX: Duration = Duration::from_secs(60);
+const IDLE_AGE_MAX: Duration = Duration::from_mins(1);
 
 /// The timeouts of a connection; `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

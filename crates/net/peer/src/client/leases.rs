@@ -27,7 +27,7 @@ use crate::wire::{IDLE_CONNECTIONS_MAX, headers, renewals};
 const BATCHES_MAX: usize = 16;
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member gets no batches after it has refused one. It may have been upgraded by then.
-const BATCH_PAUSE: Duration = Duration::from_secs(60);
+const BATCH_PAUSE: Duration = Duration::from_mins(1);
 
 /// The route to each URL.
 pub(super) type Routes = Arc<Mutex<HashMap<String, Arc<Route>>>>;

@@ -25,11 +25,11 @@ use crate::wire::{headers, read_body};
 
 /// Parts of the database that are read ahead.
 const PARTS_QUEUED_MAX: usize = 4;
-const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(300);
+const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_mins(5);
 /// The slowest disk for which [`response_timeout`] suffices.
 const CHECKED_BYTES_PER_SECOND_MIN: u64 = 16 << 20;
 /// The longest time in which the receiver accepts no data. Its disk may be busy.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Reports the result of a snapshot when it is dropped, even if the task that sends it was aborted.

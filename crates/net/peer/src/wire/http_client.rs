@@ -281,7 +281,7 @@ mod tests {
             tokio::time::pause();
             tokio::time::advance(Duration::from_secs(pause_secs)).await;
             tokio::time::resume();
-            client.request(&url, request.clone(), 0, Duration::from_secs(60)).await.unwrap();
+            client.request(&url, request.clone(), 0, Duration::from_mins(1)).await.unwrap();
             assert_eq!(*connections.lock(), expected, "after {pause_secs} s");
         }
     }

@@ -1,5 +1,6 @@
 //! Requests of a `PeerClient` to a transport.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -151,9 +152,9 @@ async fn serve_like_etcd(listener: tokio::net::TcpListener, connections: Arc<Ato
 fn unreachable_urls_are_errors() {
     let (_reserved, refusing) = refusing_url();
     let failure = |url: &str| block_on(fetcher().members(url, TIMEOUT)).unwrap_err();
-    assert!(matches!(failure(&refusing), RequestError::Unreachable { .. }));
-    assert!(matches!(failure("nonsense"), RequestError::BadUrl(_)));
-    assert!(matches!(failure(&refusing.replace("http", "https")), RequestError::Unreachable { .. }));
+    assert_matches!(failure(&refusing), RequestError::Unreachable { .. });
+    assert_matches!(failure("nonsense"), RequestError::BadUrl(_));
+    assert_matches!(failure(&refusing.replace("http", "https")), RequestError::Unreachable { .. });
 }
 
 /// The URL of a server that reads the head of each request, sends `response`, and closes the connection.

@@ -1,6 +1,7 @@
 //! Clusters with etcd as leader, and a minimal follower behind a transport. The variables `QUORATE_ETCD_3_4` and
 //! `QUORATE_ETCD_3_5` contain the paths of the programs. For 3.4, `/usr/bin/etcd` is the default.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -210,7 +211,7 @@ async fn check_client(url: &str, leader: u64, cluster: u64, version: Version) {
     // 3.4.23 doesn't respond to this request.
     if version >= Version::V3_5 {
         let future = fetcher.hash_kv(url, cluster, 1000, TIMEOUT).await.unwrap_err();
-        assert!(matches!(future, CallError::Refused(HashKvError::FutureRevision)), "{future}");
+        assert_matches!(future, CallError::Refused(HashKvError::FutureRevision), "{future}");
     }
     // etcd answers a change of members before its raft knows that it was applied, and drops one that follows at once.
     let promote = async |id| match fetcher.promote(url, id, None, TIMEOUT).await.unwrap_err() {
@@ -219,11 +220,11 @@ async fn check_client(url: &str, leader: u64, cluster: u64, version: Version) {
         }
         refused @ CallError::Refused(_) => refused,
     };
-    assert!(matches!(promote(5).await, CallError::Refused(PromoteError::NotFound)));
-    assert!(matches!(promote(leader).await, CallError::Refused(PromoteError::NotLearner)));
+    assert_matches!(promote(5).await, CallError::Refused(PromoteError::NotFound));
+    assert_matches!(promote(leader).await, CallError::Refused(PromoteError::NotLearner));
     assert_eq!(fetcher.lease_renew(url, 77, TIMEOUT).await.unwrap(), 60);
     let unknown = fetcher.lease_renew(url, 78, TIMEOUT).await.unwrap_err();
-    assert!(matches!(unknown, CallError::Refused(LeaseError::NotFound)), "{unknown}");
+    assert_matches!(unknown, CallError::Refused(LeaseError::NotFound), "{unknown}");
     // etcd gets these one by one, because it has no route for many leases.
     let mut renewals = tokio::task::JoinSet::new();
     for id in (0..200).map(|number| 77 + number % 2) {
@@ -240,7 +241,7 @@ async fn check_client(url: &str, leader: u64, cluster: u64, version: Version) {
     let time_to_live = fetcher.lease_time_to_live(url, request(77), TIMEOUT).await.unwrap();
     assert!((time_to_live.granted_ttl, time_to_live.id) == (60, 77) && time_to_live.ttl > 0, "{time_to_live:?}");
     let unknown = fetcher.lease_time_to_live(url, request(78), TIMEOUT).await.unwrap_err();
-    assert!(matches!(unknown, CallError::Refused(LeaseError::NotFound)), "{unknown}");
+    assert_matches!(unknown, CallError::Refused(LeaseError::NotFound), "{unknown}");
 }
 
 /// The program from the environment variable, or the default.

@@ -37,7 +37,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long transfers may take to finish when the process stops: a member's default.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(7);
 /// The timeout for the first bytes of a connection, which show its protocol.
-const DETECTION_TIMEOUT: Duration = Duration::from_secs(300);
+const DETECTION_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A socket that accepts client connections.
 pub struct Listener {

@@ -130,8 +130,8 @@ fn defaults_equal_etcds() {
     );
     assert_eq!(config.max_request_bytes, 1_572_864);
     assert_eq!(config.initial_cluster, "default=http://localhost:2380");
-    assert_eq!(config.grpc_keepalive_interval, Some(Duration::from_secs(7200)));
-    assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(600));
+    assert_eq!(config.grpc_keepalive_interval, Some(Duration::from_hours(2)));
+    assert_eq!(config.watch_progress_notify_interval, Duration::from_mins(10));
     assert_eq!(config.request_timeout(), Duration::from_secs(7));
     assert_eq!(config.auto_compaction(), Ok(AutoCompaction::Off));
     assert_eq!((config.log.level, config.log.format), (LogLevel::Info, LogFormat::Json));
@@ -140,7 +140,7 @@ fn defaults_equal_etcds() {
     assert_eq!(check_start(&config), Ok(()));
     assert_eq!(config.discovery, Discovery::Static);
     assert_eq!((config.max_learners, config.downgrade_check_time), (1, Some(Duration::from_secs(5))));
-    assert_eq!((config.corrupt_check_time, config.compact_hash_check_time), (None, Duration::from_secs(60)));
+    assert_eq!((config.corrupt_check_time, config.compact_hash_check_time), (None, Duration::from_mins(1)));
     assert_eq!((config.raft_read_timeout, config.raft_write_timeout), (PEER_TIMEOUT_MIN, PEER_TIMEOUT_MIN));
 }
 

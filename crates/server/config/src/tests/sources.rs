@@ -1,5 +1,6 @@
 //! Variables and files.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -16,7 +17,7 @@ fn variables_set_flags() {
 #[test]
 fn invalid_keys_that_etcd_no_longer_knows_are_ignored() {
     for key in ["proxy: http://127.0.0.1:3128", "proxy: {host: a}", "enable-v2: later"] {
-        assert!(matches!(from_file(key).1, Ok(Loaded::Run(..))), "{key}");
+        assert_matches!(from_file(key).1, Ok(Loaded::Run(..)), "{key}");
         assert!(from_file(&format!("compat-version: '3.5'\n{key}")).1.is_err(), "{key}");
     }
 }
@@ -25,7 +26,7 @@ fn invalid_keys_that_etcd_no_longer_knows_are_ignored() {
 fn invalid_variables_that_etcd_no_longer_knows_are_ignored() {
     for variable in [("ETCD_PROXY", "http://127.0.0.1:3128"), ("ETCD_ENABLE_V2", "no")] {
         let (notices, loaded) = load_args(&[], &[variable]);
-        assert!(matches!(loaded, Ok(Loaded::Run(..))), "{variable:?}");
+        assert_matches!(loaded, Ok(Loaded::Run(..)), "{variable:?}");
         let unknown = Notice::new(Severity::Warn, "unrecognized environment variable");
         assert!(notices.contains(&unknown.with("environment-variable", &format!("{}=(not shown)", variable.0))));
         assert!(load_args(&["--compat-version=3.5"], &[variable]).1.is_err(), "{variable:?}");
@@ -176,7 +177,7 @@ fn a_file_is_the_only_source() {
     assert_eq!((config.heartbeat_interval.as_millis(), config.election_timeout.as_millis()), (200, 2000));
     assert_eq!(config.watch_progress_notify_interval, Duration::from_secs(5));
     assert!(config.gates.enabled(Gate::LeaseCheckpoint));
-    assert_eq!(config.auto_compaction(), Ok(AutoCompaction::Periodic(Duration::from_secs(3600))));
+    assert_eq!(config.auto_compaction(), Ok(AutoCompaction::Periodic(Duration::from_hours(1))));
     assert_eq!(config_of(from_file("")).name, "default");
     let advertised = config_of(from_file("listen-client-urls: http://127.0.0.1:1")).advertise_client_urls;
     assert_eq!(advertised[0].to_string(), "http://localhost:2379", "in a file the default stays");
@@ -365,7 +366,7 @@ fn former_names_depend_on_the_compat_version() {
     let given = config_of((Vec::new(), loaded));
     assert!(given.gates.enabled(Gate::InitialCorruptCheck) && given.gates.enabled(Gate::CompactHashCheck));
     assert_eq!(given.corrupt_check_time, Some(Duration::from_secs(3)));
-    assert_eq!(given.compact_hash_check_time, Duration::from_secs(120));
+    assert_eq!(given.compact_hash_check_time, Duration::from_mins(2));
     assert_eq!((given.snapshot_catchup_entries, given.downgrade_check_time), (7, Some(Duration::from_secs(9))));
     for (arg, text) in [
         (
@@ -419,7 +420,7 @@ fn cluster_flags_are_applied() {
         "--feature-gates=SetMemberLocalAddr=true,CompactHashCheck=true",
     ]);
     assert_eq!((given.max_learners, given.downgrade_check_time), (3, None));
-    assert_eq!(given.corrupt_check_time, Some(Duration::from_secs(60)));
+    assert_eq!(given.corrupt_check_time, Some(Duration::from_mins(1)));
     assert_eq!((given.raft_read_timeout, given.raft_write_timeout), (Duration::from_secs(7), PEER_TIMEOUT_MIN));
     assert_eq!(given.listen_peer_urls.len(), 2);
     let (notices, _) = load_args(&["--raft-write-timeout=1s"], &[]);

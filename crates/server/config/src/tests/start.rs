@@ -10,7 +10,7 @@ fn retention_is_hours_revisions_or_a_duration() {
     let hours = |n: u64| Ok(AutoCompaction::Periodic(Duration::from_secs(n * 3600)));
     assert_eq!(read("periodic", "1"), hours(1));
     assert_eq!(read("periodic", "72h"), hours(72));
-    assert_eq!(read("periodic", "30m"), Ok(AutoCompaction::Periodic(Duration::from_secs(1800))));
+    assert_eq!(read("periodic", "30m"), Ok(AutoCompaction::Periodic(Duration::from_mins(30))));
     assert_eq!(read("revision", "1000"), Ok(AutoCompaction::Revision(1000)));
     assert_eq!(read("revision", "+5"), Ok(AutoCompaction::Revision(5)));
     assert_eq!(read("revision", "5us"), Ok(AutoCompaction::Revision(5000)), "nanoseconds");

@@ -31,7 +31,7 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// Time in which an HTTP/1 connection must close if its slot is needed. A response in progress extends it.
 const HTTP1_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time for the head of an HTTP/1 request.
-pub const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
+pub const HEAD_TIMEOUT: Duration = Duration::from_mins(5);
 /// The memory of all connections to the metrics listeners.
 const METRICS_BUDGET_BYTES: u64 = 32 << 20;
 

@@ -21,7 +21,7 @@ use config::Rotation;
 use nonpoison::Mutex;
 
 const MODE: u32 = 0o600;
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 const COMPRESSED: &str = ".gz";
 
 #[derive(Debug)]

@@ -86,6 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ShortFrames<S> {
 mod tests {
     use super::*;
     use futures_util::{SinkExt, StreamExt};
+    use std::assert_matches;
     use tokio_tungstenite::WebSocketStream;
     use tokio_tungstenite::tungstenite::Message;
     use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
@@ -105,7 +106,7 @@ mod tests {
         }
         tokio::select! {
             _ = client.send(text(70_001)) => panic!("all of it was read"),
-            received = server.next() => assert!(matches!(received, Some(Err(_)))),
+            received = server.next() => assert_matches!(received, Some(Err(_))),
         }
     }
 }

@@ -16,7 +16,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member waits for the others before it answers.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for each part of a snapshot.
-const PART_TIMEOUT: Duration = Duration::from_secs(60);
+const PART_TIMEOUT: Duration = Duration::from_mins(1);
 
 pub struct RunningMember {
     client: Client,

@@ -16,8 +16,8 @@ use testkit::server::tail;
 use tokio::task::JoinSet;
 
 /// How long a member may take to respond after a fault.
-const RECOVERY: Duration = Duration::from_secs(60);
-const CALL: Duration = Duration::from_secs(60);
+const RECOVERY: Duration = Duration::from_mins(1);
+const CALL: Duration = Duration::from_mins(1);
 /// Small, so that members restart from snapshot files.
 const SNAPSHOT_COUNT: &str = "100";
 /// etcd keeps 5000 entries after a snapshot; a member that misses more needs a snapshot.

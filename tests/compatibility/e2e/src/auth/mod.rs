@@ -34,7 +34,7 @@ pub struct Target<'a> {
 }
 
 /// The timeout for a server that should resist, on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_mins(1);
 /// The timeout for a server with a known vulnerability.
 pub const VULNERABLE_TIMEOUT: Duration = Duration::from_secs(5);
 

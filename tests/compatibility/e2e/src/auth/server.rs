@@ -21,7 +21,7 @@ pub const SECRET: &str = "secret/1";
 pub const HIDDEN: &str = "hidden";
 /// Makes passwords cheap to check, for tests in which this cost does not matter.
 pub const FAST_PASSWORDS: &[&str] = &["--bcrypt-cost", "4"];
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_mins(2);
 
 /// The server; killed when dropped.
 pub struct AuthServer {

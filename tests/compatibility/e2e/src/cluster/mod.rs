@@ -20,7 +20,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// How long the cluster may take until each member responds, after any fault.
-pub const RECOVERY: Duration = Duration::from_secs(60);
+pub const RECOVERY: Duration = Duration::from_mins(1);
 
 /// Whether a process with this id exists.
 pub fn alive(pid: &str) -> bool {

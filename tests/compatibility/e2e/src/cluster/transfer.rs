@@ -31,7 +31,7 @@ pub const RANGE_KIB: u64 = 64 << 10;
 /// The number of keys in the range, with [`VALUE`] bytes each.
 const RANGE_KEYS: i64 = 256;
 /// The timeout of a step: a constant part, and a part per MiB.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 const TIMEOUT_PER_MIB: Duration = Duration::from_millis(500);
 
 /// Resident memory in KiB.

@@ -7,7 +7,7 @@ use e2e::cluster::bounded;
 use std::path::Path;
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_mins(15);
 
 pub fn command() -> clap::Command {
     suite("attacks", "Tries to read and change data without credentials or permission, each time on a new server").args(

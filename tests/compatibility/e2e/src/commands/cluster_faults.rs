@@ -9,7 +9,7 @@ use e2e::cluster::faults::{DISKS, Fault, NETWORK, sizes};
 use std::time::{Duration, Instant};
 
 /// The time limit of a phase for each of its rounds, with the start of the cluster and the check of the history.
-const ROUND_LIMIT: Duration = Duration::from_secs(900);
+const ROUND_LIMIT: Duration = Duration::from_mins(15);
 
 /// How long the disk hangs in `stall3`.
 const STALL_MILLIS: u64 = 60_000;

@@ -5,7 +5,7 @@ use e2e::BoxError;
 use e2e::cluster::{bounded, failpoints};
 use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_mins(15);
 
 pub fn command() -> clap::Command {
     suite("failpoints", "Triggers a panic at each failpoint, in a single member and among three")

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The time limit of each cluster.
-const LIMIT: Duration = Duration::from_secs(600);
+const LIMIT: Duration = Duration::from_mins(10);
 
 /// The maximum number of rounds of random input for the reference.
 const REFERENCE_ROUNDS: u32 = 20;

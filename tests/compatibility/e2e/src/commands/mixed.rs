@@ -8,7 +8,7 @@ use e2e::cluster::mixed::{self, Program, Scenario, program};
 use std::time::Duration;
 
 /// The time limit of a scenario.
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_mins(15);
 const COMPAT: &str = "--compat-version";
 const V2: &str = "--enable-v2=true";
 

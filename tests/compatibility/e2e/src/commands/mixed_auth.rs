@@ -8,7 +8,7 @@ use e2e::cluster::mixed::program;
 use std::time::{Duration, Instant};
 
 /// The time limit of a cluster.
-const LIMIT: Duration = Duration::from_secs(600);
+const LIMIT: Duration = Duration::from_mins(10);
 /// Members refuse tokens if they encode them differently, and only releases before 3.5.3 encode them like 3.4.
 const THREE_PROGRAMS: &str = "3.4+3.5.1";
 

@@ -8,7 +8,7 @@ use e2e::cluster::random::{self, KnownDifferences, Options};
 use std::time::{Duration, Instant};
 
 /// The time limit of a round.
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_mins(2);
 
 pub fn command() -> clap::Command {
     suite("mixed-random", "Writes random log entries in clusters of Quorate and etcd; all databases must be equal")

@@ -18,7 +18,7 @@ use crate::server::Server;
 use crate::tools::{poll, succeed, wait_for};
 
 /// Longer than any run.
-const HANG: Duration = Duration::from_secs(3600);
+const HANG: Duration = Duration::from_hours(1);
 /// `doctor` warns below 256 MiB of free space.
 const DISK_BYTES: u64 = 1 << 30;
 /// Longer than any `--wait` of the test.

@@ -24,8 +24,8 @@ mod check {
 }
 
 /// The time for an election or a start. It stands still while the computer is overloaded.
-const RECOVERY_MAX: Duration = Duration::from_secs(60);
-const OVERLOAD_MAX: Duration = Duration::from_secs(300);
+const RECOVERY_MAX: Duration = Duration::from_mins(1);
+const OVERLOAD_MAX: Duration = Duration::from_mins(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// One write may be luck, for example with a leader that is about to lose its majority.
 const WRITES_IN_A_ROW: usize = 3;

@@ -17,7 +17,7 @@ use crate::{BoxError, flags};
 
 const COMMAND_MAX: Duration = Duration::from_secs(15);
 /// Nothing disturbs the staging cluster, so only a broken test meets this limit.
-const STAGING_MAX: Duration = Duration::from_secs(120);
+const STAGING_MAX: Duration = Duration::from_mins(2);
 
 impl Processes {
     /// Returns whether the command has succeeded.

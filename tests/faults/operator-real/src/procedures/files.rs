@@ -14,7 +14,7 @@ use operator::procedures::{Disk, Layout, Manner, Part};
 use crate::BoxError;
 use crate::tools::wait_for;
 
-const SCRIPT_MAX: Duration = Duration::from_secs(60);
+const SCRIPT_MAX: Duration = Duration::from_mins(1);
 /// The file is longer, but the few keys of a run are at its beginning.
 const DB_USED_BYTES_MAX: u64 = 512 << 10;
 /// `others DIR ACTION...` runs an action of `find` on the entries that are not etcd's. Most of a log segment is zeros.

@@ -12,7 +12,7 @@ use crate::record::Promise;
 const NOTICED_AFTER: Duration = Duration::from_secs(15);
 const JUDGEMENT_INTERVAL: Duration = Duration::from_secs(10);
 /// The time in which a cluster must serve again after a command. It may need an election.
-const RESUMPTION_MAX: Duration = Duration::from_secs(60);
+const RESUMPTION_MAX: Duration = Duration::from_mins(1);
 
 /// Something that `doctor` must not call fine.
 #[derive(PartialEq, Eq)]

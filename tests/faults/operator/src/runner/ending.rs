@@ -12,7 +12,7 @@ use crate::checks::Failure;
 use crate::record::{MachineRecord, Promise};
 
 /// Generous, since only a run that fails waits this long.
-const RECOVERY_MAX: Duration = Duration::from_secs(120);
+const RECOVERY_MAX: Duration = Duration::from_mins(2);
 /// After this time without a change, no automatic step is still to come.
 const STUCK_AFTER: Duration = DEAD_AFTER.saturating_add(Duration::from_secs(4));
 /// A cluster whose members change more often than this is not whole, even if it is so at some moments.

@@ -25,8 +25,8 @@ const SETTLE_MAX: Duration = Duration::from_secs(12);
 /// The first cluster gets more time, because a run without it tests little.
 const FOUNDING_MAX: Duration = Duration::from_secs(40);
 /// Longer than any check waits.
-const DECISION_MAX: Duration = Duration::from_secs(60);
-const OVERLOAD_MAX: Duration = Duration::from_secs(600);
+const DECISION_MAX: Duration = Duration::from_mins(1);
+const OVERLOAD_MAX: Duration = Duration::from_mins(10);
 
 pub struct Report {
     pub counts: Counts,

@@ -20,7 +20,7 @@ use crate::member::{Host, Running};
 use crate::simulation::{SimEvent, Simulation};
 
 /// After this long without faults, the members must know what the store has.
-pub const LEFT_ALONE: Duration = Duration::from_secs(120);
+pub const LEFT_ALONE: Duration = Duration::from_mins(2);
 const TICK: Duration = Duration::from_millis(100);
 /// Few enough that a snapshot takes some ticks, in which its writer can be deposed.
 const STEPS_PER_TICK: usize = 2;

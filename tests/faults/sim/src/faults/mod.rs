@@ -17,7 +17,7 @@ use crate::options::InjectedBug;
 use crate::simulation::{SimEvent, Simulation};
 
 /// The longest stall of a disk.
-const LONG_STALL: Duration = Duration::from_secs(60);
+const LONG_STALL: Duration = Duration::from_mins(1);
 /// The syncs of a slow disk take up to three election timeouts.
 const SYNC_MILLIS_MAX: u64 = 3000;
 /// The value size of puts that flood a stalled disk.

@@ -197,7 +197,7 @@ pub struct Statistics {
 /// The time for the members to stabilize after the faults.
 const SETTLE_AFTER_FAULTS: Duration = Duration::from_secs(20);
 /// After the faults, questions about learners may postpone the settling for this long. Without a leader, each takes 30 s.
-const QUESTIONS_MAX: Duration = Duration::from_secs(120);
+const QUESTIONS_MAX: Duration = Duration::from_mins(2);
 /// The time for the members to settle after the last request.
 const END: Duration = Duration::from_secs(10);
 /// A long run prints its progress after this number of events.

@@ -21,7 +21,7 @@ pub const COUNT: usize = 3;
 const FIRST_GROUP: u32 = 62_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a step of the set-up may take on a busy machine.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The members listen on fixed ports, since the network is the measurement's own.
 pub fn client_url(member: usize) -> String {

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 pub const SUBCOMMAND: &str = "limits-trial";
 
 /// No trial takes this long unless its set-up hangs.
-const TIMEOUT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_mins(5);
 /// Has room for the two preallocated log files of a member, and for its database.
 const DISK_IN_MEMORY: &str = "size=300m";
 

@@ -5,6 +5,7 @@ use node::SnapshotTo;
 use proto::etcdserverpb::LeaseGrantRequest;
 use proto::raftpb::Message;
 use state::ApplyResponse;
+use std::assert_matches;
 
 use super::*;
 
@@ -161,7 +162,7 @@ fn a_physical_compaction_is_answered_after_its_sweep_and_a_commit() {
     while driven.run_job() {
         driven.wait(10);
     }
-    assert!(matches!(driven.reply(tickets[1]), Some(Ok(ApplyResponse::Compaction { .. }))));
+    assert_matches!(driven.reply(tickets[1]), Some(Ok(ApplyResponse::Compaction { .. })));
 }
 
 #[test]

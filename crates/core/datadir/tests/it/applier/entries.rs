@@ -7,6 +7,7 @@ use proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use state::members::{ChangeContext, Member as Description};
 use state::{ApplyResponse, Version};
+use std::assert_matches;
 
 use super::*;
 
@@ -71,7 +72,7 @@ fn a_write_over_the_quota_is_answered_with_the_alarm_or_after_a_request_timeout(
         } else {
             driven.wait(1);
         }
-        assert!(matches!(driven.reply(ticket), Some(Ok(ApplyResponse::Put(_)))), "{:?}", driven.reply(ticket));
+        assert_matches!(driven.reply(ticket), Some(Ok(ApplyResponse::Put(_))), "{:?}", driven.reply(ticket));
         assert_eq!(driven.reply(5), None);
     }
 }

@@ -174,7 +174,7 @@ impl Fixture {
     }
 
     pub(super) fn open(&mut self) -> StreamId {
-        self.hub.open_stream(Duration::ZERO, Duration::from_secs(600))
+        self.hub.open_stream(Duration::ZERO, Duration::from_mins(10))
     }
 }
 

@@ -56,10 +56,10 @@ fn a_watcher_gets_no_notification_of_a_revision_before_its_creation() {
     fixture.apply(&[put("a", "value")]);
     fixture.publish();
     fixture.hub.create(stream, &WatchCreateRequest { progress_notify: true, ..create("a", "", 0) }, 2);
-    fixture.hub.tick(Duration::from_secs(600));
+    fixture.hub.tick(Duration::from_mins(10));
     assert_eq!(responses(&mut fixture, stream), [(ResponseKind::Created, 2)]);
     fixture.feed();
-    fixture.hub.tick(Duration::from_secs(1200));
+    fixture.hub.tick(Duration::from_mins(20));
     assert_eq!(responses(&mut fixture, stream), [(ResponseKind::Progress, 2)]);
 }
 

@@ -1,5 +1,6 @@
 //! Where responses, fragments and pieces end, for every limit. The lengths are those that `prost` gives.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -196,7 +197,7 @@ fn events_that_a_compaction_has_passed_are_loaded_while_they_are_read_or_else_gi
             assert_eq!(pieces.concat(), whole);
         } else {
             drop(load);
-            assert!(matches!(stored.read(1), Err(crate::Error::Compacted)));
+            assert_matches!(stored.read(1), Err(crate::Error::Compacted));
         }
         assert!(stored.move_to(&store.image().snapshot()), "it needs no view");
     }

@@ -2,6 +2,7 @@
 
 use proto::etcdserverpb::V2Request;
 use rand::prelude::*;
+use std::assert_matches;
 use testkit::events::{Events, happened, happened_if};
 
 use crate::v2::node::Content;
@@ -108,7 +109,7 @@ fn bytes_of_any_kind_are_refused_or_read() {
         happened(if read.is_ok() { "read" } else { "refused" });
         if let Ok(mut tree) = read {
             let sync = V2Request { method: "SYNC".into(), time: i64::MAX, ..V2Request::default() };
-            assert!(matches!(tree.apply(&sync), Ok(V2Response::Expired(_))));
+            assert_matches!(tree.apply(&sync), Ok(V2Response::Expired(_)));
             Tree::from_json(&tree.to_json()).unwrap();
         }
     }

@@ -7,6 +7,7 @@
 //! starts as in a new single-member cluster, after three internal changes. Times and TTLs are masked, because they
 //! differ between recordings.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use proto::etcdserverpb::V2Request;
@@ -54,7 +55,7 @@ impl ScriptRunner {
                 for _ in 0..2 * words[0].parse::<i64>().unwrap() {
                     self.now += SECOND / 2;
                     let request = V2Request { method: "SYNC".into(), time: self.now, ..V2Request::default() };
-                    assert!(matches!(self.tree.apply(&request), Ok(V2Response::Expired(_))));
+                    assert_matches!(self.tree.apply(&request), Ok(V2Response::Expired(_)));
                 }
                 String::new()
             }

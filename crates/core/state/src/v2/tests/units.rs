@@ -1,6 +1,7 @@
 //! Cases that scripts cannot express.
 
 use proto::etcdserverpb::V2Request;
+use std::assert_matches;
 
 use crate::members::{Attributes, Member, Membership, RaftAttributes};
 use crate::v2::{DeleteScope, ErrorCode, ListOptions, Tree, Ttl, V2Response, WatchPoll};
@@ -158,7 +159,7 @@ fn a_stream_with_a_hundred_events_waiting_is_dropped() {
     }
     assert_eq!(tree.take_ready_watches(), [watching.id]);
     for i in 1..=100 {
-        assert!(matches!(tree.poll_watch(watching.id), WatchPoll::Event(e) if e.index() == i));
+        assert_matches!(tree.poll_watch(watching.id), WatchPoll::Event(e) if e.index() == i);
     }
     assert_eq!(tree.poll_watch(watching.id), WatchPoll::Ended);
     assert!(text(tree.view().stats_json()).contains("\"watchers\":0"));
@@ -192,13 +193,13 @@ fn watchers_go_on_with_the_tree_of_a_snapshot() {
     let mut tree = Tree::from_json(&leader.to_json()).unwrap();
     tree.adopt_watchers(behind);
     assert_eq!(tree.take_ready_watches(), [poll, stream]);
-    assert!(matches!(tree.poll_watch(poll), WatchPoll::Event(e) if e.index() == 2));
+    assert_matches!(tree.poll_watch(poll), WatchPoll::Event(e) if e.index() == 2);
     assert_eq!(tree.poll_watch(poll), WatchPoll::Ended);
     for index in [2, 3] {
-        assert!(matches!(tree.poll_watch(stream), WatchPoll::Event(e) if e.index() == index));
+        assert_matches!(tree.poll_watch(stream), WatchPoll::Event(e) if e.index() == index);
     }
     tree.set("/1/b", false, "3", Ttl::PERMANENT).unwrap();
-    assert!(matches!(tree.poll_watch(later), WatchPoll::Event(e) if e.index() == 4));
+    assert_matches!(tree.poll_watch(later), WatchPoll::Event(e) if e.index() == 4);
     assert!(text(tree.view().stats_json()).contains("\"watchers\":1"));
 
     // watchers end if the history does not reach back far enough

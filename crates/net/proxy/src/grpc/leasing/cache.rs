@@ -173,6 +173,7 @@ impl LeasingCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn cached(value: &'static str) -> CachedValue {
         let kv = KeyValue { key: "k".into(), value: value.into(), ..KeyValue::default() };
@@ -187,7 +188,7 @@ mod tests {
     fn owner(now: Instant) -> LeasingCache {
         let mut cache = LeasingCache::default();
         assert_eq!(cache.lookup(&"k".into(), now), Lookup::Forward);
-        cache.set_session(9, now + Duration::from_secs(60));
+        cache.set_session(9, now + Duration::from_mins(1));
         let Lookup::Acquire { number, lease: 9 } = cache.lookup(&"k".into(), now) else { panic!("it can be acquired") };
         cache.end_acquisition(number, Some((5, cached("v"))), now);
         assert_eq!(
@@ -212,7 +213,7 @@ mod tests {
             let change = cache.begin_write(keys(key, end));
             cache.end_acquisition(number, Some((5, cached("old"))), now);
             cache.end_write(change);
-            assert!(matches!(cache.lookup(&"k".into(), now), Lookup::Acquire { .. }));
+            assert_matches!(cache.lookup(&"k".into(), now), Lookup::Acquire { .. });
             assert_eq!((cache.ownership_revision(&"k".into()), cache.bytes), (5, 0));
         }
         let mut cache = owner(now);
@@ -242,13 +243,13 @@ mod tests {
     fn no_value_is_returned_after_the_session() {
         let now = Instant::now();
         let mut cache = owner(now);
-        assert_eq!(cache.lookup(&"k".into(), now + Duration::from_secs(60)), Lookup::Forward);
+        assert_eq!(cache.lookup(&"k".into(), now + Duration::from_mins(1)), Lookup::Forward);
         let change = cache.begin_write(keys("x", ""));
         cache.end_session();
         assert_eq!(cache.lookup(&"k".into(), now), Lookup::Forward);
-        cache.set_session(10, now + Duration::from_secs(60));
+        cache.set_session(10, now + Duration::from_mins(1));
         assert_eq!(cache.lookup(&"x".into(), now), Lookup::Forward, "a change outlives the session");
         cache.end_write(change);
-        assert!(matches!(cache.lookup(&"k".into(), now), Lookup::Acquire { lease: 10, .. }));
+        assert_matches!(cache.lookup(&"k".into(), now), Lookup::Acquire { lease: 10, .. });
     }
 }

@@ -102,6 +102,7 @@ fn read(line: &str, env: &FromEnv) -> Result<Line, Exit> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn lines_are_watches_or_progress_requests_or_invalid() {
@@ -122,9 +123,6 @@ mod tests {
             panic!("not a watch")
         };
         assert!(plan.create.prev_kv && plan.create.start_revision == 2 && plan.command.len() == 2);
-        assert!(matches!(
-            read("watch", &FromEnv { key: b"k".to_vec(), range_end: Vec::new() }).unwrap(),
-            Line::Watch(_)
-        ));
+        assert_matches!(read("watch", &FromEnv { key: b"k".to_vec(), range_end: Vec::new() }).unwrap(), Line::Watch(_));
     }
 }

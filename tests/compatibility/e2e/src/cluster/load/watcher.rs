@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 /// How long a member may take to create a watch before another one is tried.
 const CREATE: Duration = Duration::from_secs(2);
 /// How long watchers may take at the end to receive all events.
-const LAST: Duration = Duration::from_secs(60);
+const LAST: Duration = Duration::from_mins(1);
 
 /// The options of a watcher.
 #[derive(Clone, Debug)]

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 /// The number of permanent members.
 const SIZE: usize = 3;
 /// How long members may take to reach the same index and to finish their compactions.
-const SETTLE: Duration = Duration::from_secs(60);
+const SETTLE: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_millis(100);
 /// A difference counts if it was found this many times in a row: etcd writes some records shortly after their entry.
 const SEEN: usize = 3;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// The load's requests are counted with the crowd's, so there should be few of them.
 const LOAD_DURATION: Duration = Duration::from_secs(10);
 const TLS_URL: &str = "https://127.0.0.1:22900";

@@ -1,6 +1,7 @@
 //! Simulates random clients and a member around the coalescer. Whatever joins, lags, breaks, leaves or is compacted, every
 //! watcher must receive each of its events once and in order, and may be ended only for an event that it has lost.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -397,7 +398,7 @@ fn a_request_that_breaks_the_stream_ends_only_its_own_client() {
     simulation.coalescer.next_request();
     assert!(simulation.coalescer.fail_creator(&Status::resource_exhausted("too large")));
     let mut reader = simulation.readers.remove(&careless).expect("a client");
-    assert!(matches!(reader.receiver.next().now_or_never(), Some(Some(Err(_)))));
+    assert_matches!(reader.receiver.next().now_or_never(), Some(Some(Err(_))));
     simulation.disconnect();
     simulation.write("quiet");
     simulation.settle();

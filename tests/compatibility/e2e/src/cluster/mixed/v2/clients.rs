@@ -21,7 +21,7 @@ const REGISTERS: usize = 6;
 const PACE: Duration = Duration::from_millis(40);
 /// The key that is followed, and how long the client may take to receive the last change.
 const BEAT: &str = "/beat";
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// The last value of that key.
 const LAST: u64 = u64::MAX;
 

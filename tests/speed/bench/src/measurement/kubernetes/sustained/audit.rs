@@ -10,7 +10,7 @@ use crate::BoxError;
 use std::time::Duration;
 
 /// An event may outlive its TTL by this time, and by two more TTLs, since each new leader extends its lease.
-const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(120);
+const EXPIRY_DELAY_MAX: Duration = Duration::from_mins(2);
 
 /// Notes what is wrong as violations. Fails only if it cannot check.
 pub async fn check(run: &Run, watchers: Watchers) -> Result<(), BoxError> {

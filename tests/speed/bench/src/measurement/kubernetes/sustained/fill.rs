@@ -18,7 +18,7 @@ const TXN_BYTES_MAX: usize = 128_000;
 const CONCURRENT_TXNS: usize = 32;
 const CLIENT: ClientId = ClientId { api_server: 0, client: 0 };
 /// A transaction of the fill fails if it takes longer.
-const TXN_TIMEOUT: Duration = Duration::from_secs(120);
+const TXN_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Writes everything but the events. In a cluster that has run for long, the order of the records in the file says nothing about
 /// their keys. So the kinds that the load changes or lists are written in a scattered order.

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// An incident fails if it has not ended this long after the load.
-const OVERTIME_MAX: Duration = Duration::from_secs(60);
+const OVERTIME_MAX: Duration = Duration::from_mins(1);
 /// Bounds the probes that are open at a time.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 

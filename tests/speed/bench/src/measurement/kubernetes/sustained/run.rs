@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, sleep_until, timeout};
 
 /// How long a step that is no part of the load may take, such as a start.
-const STEP_TIMEOUT: Duration = Duration::from_secs(1800);
+const STEP_TIMEOUT: Duration = Duration::from_mins(30);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
 

@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// How long the watchers may take to get the end marker.
-const END_TIMEOUT: Duration = Duration::from_secs(120);
+const END_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// All watchers. Each task returns its watcher if that has reached the end marker.
 pub struct Watchers(JoinSet<Option<Watcher>>);
