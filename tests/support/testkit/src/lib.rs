@@ -1,6 +1,7 @@
-//! What tests of several crates share: scripts with expected output, programs as child processes, and recorded sessions.
+//! What tests of several crates share: scripts with expected output, programs and clusters as child processes, and recorded sessions.
 
 mod awkward;
+pub mod cluster;
 pub mod datadriven;
 pub mod events;
 mod eventually;

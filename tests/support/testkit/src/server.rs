@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 
+use crate::cluster::{Address, Member};
 use crate::{TempDir, process};
 
 const PAUSE: Duration = Duration::from_millis(10);
@@ -52,7 +53,8 @@ impl ServerConfig {
 
     fn command(&self) -> Command {
         let mut command = process::command(&self.binary);
-        command.args(words("default", &self.data, Scheme::Http, (self.port, self.port + 1), &self.extra));
+        let member = Member::new("default", &self.binary, &self.data, Address::loopback(self.port));
+        command.args(member.with(&self.extra).arguments());
         command
     }
 
@@ -221,29 +223,21 @@ impl Drop for Server {
     }
 }
 
-/// The protocol of a server's client URL.
+/// The protocol of a server's URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     Http,
     Https,
 }
 
-/// The arguments of a single member on loopback, followed by `extra`. The ports are those for clients and peers.
-pub(crate) fn words(name: &str, data_dir: &Path, scheme: Scheme, ports: (u16, u16), extra: &[String]) -> Vec<String> {
-    let scheme = if scheme == Scheme::Https { "https" } else { "http" };
-    let (client, peer) = (format!("{scheme}://127.0.0.1:{}", ports.0), format!("http://127.0.0.1:{}", ports.1));
-    let base = [
-        ("--name", name.to_owned()),
-        ("--data-dir", data_dir.display().to_string()),
-        ("--listen-client-urls", client.clone()),
-        ("--advertise-client-urls", client),
-        ("--listen-peer-urls", peer.clone()),
-        ("--initial-advertise-peer-urls", peer.clone()),
-        ("--initial-cluster", format!("{name}={peer}")),
-    ];
-    let given = |flag: &str| extra.iter().any(|word| word.split('=').next() == Some(flag));
-    let words = base.into_iter().filter(|(flag, _)| !given(flag));
-    words.flat_map(|(flag, value)| [flag.to_owned(), value]).chain(extra.iter().cloned()).collect()
+impl Scheme {
+    /// As in a URL.
+    pub fn name(self) -> &'static str {
+        match self {
+            Scheme::Http => "http",
+            Scheme::Https => "https",
+        }
+    }
 }
 
 /// The last lines of a log.
@@ -253,7 +247,7 @@ pub fn tail(log: &Path) -> String {
     lines[lines.len().saturating_sub(15)..].join("\n")
 }
 
-fn read(log: &Path) -> String {
+pub(crate) fn read(log: &Path) -> String {
     // A server that has never started has no log.
     String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned()
 }

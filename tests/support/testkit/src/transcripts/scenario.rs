@@ -12,8 +12,9 @@ use serde_json::{Map, Value, json};
 
 use super::normalise::{NormaliseOptions, Normaliser, decode};
 use super::{Programs, isolated_command, logs, text, wire};
+use crate::cluster::{Address, Member};
 use crate::process::{End, Process, signal};
-use crate::server::{Scheme, Server, words};
+use crate::server::{Scheme, Server};
 
 /// The default server, and the only one in most scenarios.
 const MAIN: &str = "main";
@@ -142,7 +143,8 @@ impl Runner {
         let name = word(spec, "member").unwrap_or(default);
         let ports = (self.ports.0 + offset, self.ports.1 + offset);
         let mut command = isolated_command(&self.programs.etcd, &self.dir);
-        command.args(words(name, &data, self.scheme, ports, &extra));
+        let address = Address { client_scheme: self.scheme, ..Address::new("127.0.0.1", ports.0, ports.1) };
+        command.args(Member::new(name, command.get_program(), &data, address).with(extra).arguments());
         self.environment(&mut command, spec);
         let log = self.dir.join(format!("server-{which}.log"));
         self.servers.insert(which.to_owned(), Server::start(&mut command, &log, self.scheme, ports.0)?);

@@ -12,18 +12,19 @@ use super::json::{Json, object};
 use super::runner::{Runner, wait_until};
 use super::scenario::{Port, Step, Wait};
 use super::{lossy, tls};
+use crate::cluster::{Address, Cluster, Member};
 use crate::process::signal;
-use crate::server::{Scheme, Server, words};
+use crate::server::{Scheme, Server};
 use crate::transcripts::{isolated_command, text};
 
-/// The latest server process of a host.
-pub struct Member {
+/// The latest server process of a host. It need not be a member, and may have any command line.
+pub struct HostProcess {
     server: Server,
     arguments: Vec<String>,
     log: PathBuf,
 }
 
-impl Member {
+impl HostProcess {
     fn log(&self) -> Result<String, String> {
         Ok(lossy(&std::fs::read(&self.log).map_err(text)?))
     }
@@ -35,9 +36,9 @@ impl Runner<'_> {
             tls::create_certificates(&self.dir.path().join("tls"), &settings.clients)?;
         }
         let Some(first) = hosts.first() else { return Ok(()) };
-        let cluster: Vec<String> = hosts.iter().map(|host| format!("{host}=${{peer:{host}}}")).collect();
-        for host in hosts {
-            let mut arguments = self.member_arguments(host, &cluster.join(","))?;
+        let members = hosts.iter().map(|host| self.new_member(host)).collect::<Result<Vec<_>, _>>()?;
+        for (host, member) in hosts.iter().zip(Cluster::new(members).members_mut()) {
+            let mut arguments = self.member_arguments(member)?;
             arguments.extend(["--heartbeat-interval", "100", "--election-timeout", "1000"].map(String::from));
             arguments.extend(self.expand_all(&self.scenario.member_args)?);
             self.spawn(host, arguments)?;
@@ -59,8 +60,13 @@ impl Runner<'_> {
         let mut arguments = match step {
             Step { again: true, .. } => self.member(host)?.arguments.clone(),
             Step { bare: true, .. } => Vec::new(),
-            Step { initial_cluster: Some(cluster), .. } => self.member_arguments(host, cluster)?,
-            _ => self.member_arguments(host, &format!("{host}=${{peer:{host}}}"))?,
+            Step { initial_cluster: Some(cluster), .. } => {
+                let mut member = self.new_member(host)?;
+                // It is empty for a member that uses discovery.
+                member.initial_cluster = Some(cluster.clone()).filter(|cluster| !cluster.is_empty());
+                self.member_arguments(&member)?
+            }
+            _ => self.member_arguments(&self.new_member(host)?)?,
         };
         arguments.extend(self.expand_all(&step.args)?);
         if let Some(config) = &step.config {
@@ -97,16 +103,20 @@ impl Runner<'_> {
         Ok(object! {"found": pattern.is_match(&self.member(host)?.log()?)})
     }
 
-    fn member(&mut self, host: &str) -> Result<&mut Member, String> {
+    fn member(&mut self, host: &str) -> Result<&mut HostProcess, String> {
         let host = self.host(host);
         self.members.get_mut(&host).ok_or_else(|| format!("{host} was not started"))
     }
 
-    /// `cluster` is empty for a member that uses discovery.
-    fn member_arguments(&self, host: &str, cluster: &str) -> Result<Vec<String>, String> {
+    fn new_member(&self, host: &str) -> Result<Member, String> {
+        let client_scheme = if self.uses_tls(Port::Client) { Scheme::Https } else { Scheme::Http };
+        let address = Address { client_scheme, ..Address::loopback(self.port(host, Port::Client)?) };
+        Ok(Member::new(host, &self.programs.etcd, self.path(&format!("{host}.etcd")), address))
+    }
+
+    fn member_arguments(&self, member: &Member) -> Result<Vec<String>, String> {
         let mut extra = Vec::new();
-        if !cluster.is_empty() {
-            extra.extend(["--initial-cluster", cluster]);
+        if member.initial_cluster.is_some() {
             extra.extend(["--initial-cluster-token", "tok", "--initial-cluster-state", "new"]);
         }
         if self.scenario.enable_v2.unwrap_or(true) {
@@ -118,11 +128,7 @@ impl Runner<'_> {
                 extra.extend(["--client-cert-auth", "--trusted-ca-file", "${tls:ca.crt}"]);
             }
         }
-        let scheme = if self.uses_tls(Port::Client) { Scheme::Https } else { Scheme::Http };
-        let ports = (self.port(host, Port::Client)?, self.port(host, Port::Peer)?);
-        let defaults = words(host, self.path(&format!("{host}.etcd")).as_ref(), scheme, ports, &[]);
-        let defaults = defaults.chunks(2).filter(|flag| flag[0] != "--initial-cluster").flatten();
-        defaults.map(String::as_str).chain(extra).map(|argument| self.expand(argument)).collect()
+        member.arguments().iter().map(String::as_str).chain(extra).map(|argument| self.expand(argument)).collect()
     }
 
     fn spawn(&mut self, host: &str, arguments: Vec<String>) -> Result<(), String> {
@@ -131,7 +137,7 @@ impl Runner<'_> {
         command.args(&arguments).env("ETCD_COMPAT_VERSION", "3.4");
         let log = self.dir.path().join(format!("{host}-{}.log", self.steps.len()));
         let server = Server::spawn(&mut command, &log)?;
-        self.members.insert(host.to_owned(), Member { server, arguments, log });
+        self.members.insert(host.to_owned(), HostProcess { server, arguments, log });
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use regex::Regex;
 
 use super::json::{Json, object};
-use super::members::Member;
+use super::members::HostProcess;
 use super::normalise::Normaliser;
 use super::requests::Watch;
 use super::scenario::{Port, Scenario, Step};
@@ -34,7 +34,7 @@ pub struct Runner<'a> {
     /// Background commands, each with the step that started it.
     pub background: BTreeMap<String, (Process, &'a Step)>,
     pub stubs: BTreeMap<String, Stub>,
-    pub members: BTreeMap<String, Member>,
+    pub members: BTreeMap<String, HostProcess>,
     /// The results of the steps, in the transcript format.
     pub steps: Vec<Json>,
     /// For each of them, the time that commands and requests have taken until its end, without the scenario's waits.
