@@ -10,47 +10,65 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 use testkit::WAIT_TIMEOUT;
+use testkit::cluster::{Address, AsMember, Member};
 use testkit::ports::free_ports;
-use testkit::server::ServerConfig;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// A running server; killed when dropped.
+pub const QUORATE: &str = env!("CARGO_BIN_EXE_etcd");
+
+/// A server, alone or as a member of a [`testkit::cluster::Cluster`]; killed when dropped.
 pub struct Server {
     pub port: u16,
-    process: testkit::server::Server,
+    member: Member,
+}
+
+impl From<Member> for Server {
+    fn from(member: Member) -> Server {
+        Server { port: member.listen.client_port, member }
+    }
+}
+
+impl AsMember for Server {
+    fn member(&self) -> &Member {
+        &self.member
+    }
+
+    fn member_mut(&mut self) -> &mut Member {
+        &mut self.member
+    }
+}
+
+/// The member `mNUMBER` of a cluster. Its data directory has the default name, which a restore in `folder` also uses.
+pub fn cluster_member(number: usize, program: &str, folder: &Path, port: u16) -> Member {
+    let name = format!("m{number}");
+    let member = Member::new(&name, program, folder.join(format!("{name}.etcd")), Address::loopback(port));
+    // Long enough for a busy machine, so that there are no unexpected elections.
+    member.with(["--heartbeat-interval=200", "--election-timeout=2000"])
 }
 
 impl Server {
     /// Starts a cluster of one member without waiting for it.
     pub fn spawn(data: &Path, port: u16, flags: &[&str]) -> Server {
-        let cluster = format!("m1=http://127.0.0.1:{}", port + 1);
-        let all = [&["--name", "m1", "--initial-cluster", &cluster], flags].concat();
-        Server::spawn_member(data, port, &all)
+        Server::spawn_as(Member::new("m1", QUORATE, data, Address::loopback(port)).with(flags.iter().copied()))
     }
 
     /// Starts a member without waiting for it. The flags contain its name and the cluster.
     pub fn spawn_member(data: &Path, port: u16, flags: &[&str]) -> Server {
-        Server::spawn_program(env!("CARGO_BIN_EXE_etcd"), data, port, flags)
+        Server::spawn_as(Member::new("default", QUORATE, data, Address::loopback(port)).with(flags.iter().copied()))
     }
 
-    /// The same with any server, such as that of etcd.
-    pub fn spawn_program(program: &str, data: &Path, port: u16, flags: &[&str]) -> Server {
-        let config = ServerConfig::new(program, data, port).with(flags.iter().copied());
-        Server { port, process: config.spawn().expect("the program starts") }
+    /// Starts any member without waiting for it.
+    pub fn spawn_as(mut member: Member) -> Server {
+        member.start().expect("the program starts");
+        member.into()
     }
 
     /// Like [`Server::start`], with a limit of open files and two client threads.
     pub async fn start_with_files(data: &Path, files: usize) -> Server {
-        let (script, port) = (data.with_extension("sh"), free_ports(2));
-        let program = env!("CARGO_BIN_EXE_etcd");
-        std::fs::write(&script, format!("ulimit -n {files}; GOMAXPROCS=2 exec '{program}' \"$@\"")).expect("written");
-        let url = |port| format!("http://127.0.0.1:{port}");
-        let mut command = testkit::process::command("sh");
-        command.arg(script).arg("--data-dir").arg(data).args(["--listen-peer-urls", &url(port + 1)]);
-        command.args(["--listen-client-urls", &url(port), "--advertise-client-urls", &url(port)]);
-        let process = testkit::server::Server::spawn(&mut command, &data.with_extension("log")).expect("it starts");
-        let mut server = Server { port, process };
+        let mut member = Member::new("default", QUORATE, data, Address::loopback(free_ports(2)));
+        member.wrap(["sh", "-c", &format!("ulimit -n {files}; GOMAXPROCS=2 exec \"$@\""), "sh"]);
+        let mut server = Server::spawn_as(member);
         server.ready().await;
         server
     }
@@ -75,7 +93,7 @@ impl Server {
     pub async fn answers(&mut self, ask: impl AsyncFn(Channel) -> bool) {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
-            if let Some(status) = self.process.ended().expect("a child") {
+            if let Some(status) = self.member.ended().expect("a child") {
                 panic!("the server ended with {status}:\n{}", self.log());
             }
             let channel = Channel::from_shared(self.url()).expect("a URL").connect().await;
@@ -108,11 +126,11 @@ impl Server {
 
     /// The log so far.
     pub fn log(&self) -> String {
-        self.process.log()
+        self.member.log()
     }
 
     pub fn pid(&self) -> u32 {
-        self.process.pid()
+        self.member.pid().expect("it is started")
     }
 
     pub fn signal(&self, name: &str) {
@@ -137,12 +155,12 @@ impl Server {
 
     /// Waits until the server exits, without blocking the thread.
     pub async fn ended(&mut self) -> ExitStatus {
-        until("the end of the server", async || self.process.ended().expect("a child")).await
+        until("the end of the server", async || self.member.ended().expect("a child")).await
     }
 
     /// Waits until the server exits.
     pub fn wait(&mut self) -> ExitStatus {
-        self.process.wait().expect("a child")
+        self.member.wait().expect("a child")
     }
 
     /// Stops the server with SIGTERM. Returns how long it took.
@@ -155,8 +173,8 @@ impl Server {
     }
 
     /// Kills the server with SIGKILL.
-    pub fn kill(self) {
-        self.process.kill().expect("killed");
+    pub fn kill(mut self) {
+        self.member.kill().expect("killed");
     }
 }
 

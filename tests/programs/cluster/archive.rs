@@ -15,7 +15,7 @@ async fn a_writer_that_is_cut_off_shows_it_in_its_metrics() {
     let store = TempDir::new("archive-cut-off");
     let cluster = Cluster::form("archive-cut-off", &[&format!("--archive-to={}", store.path().display())]).await;
     let leader = cluster.leader().await;
-    let port = cluster.ports[leader];
+    let port = cluster.port(leader);
     until("an archive", async || (gauges(port) == [false, true]).then_some(())).await;
     let signal_others = |name| [1, 2].map(|offset| cluster.server((leader + offset) % 3).signal(name));
     signal_others("-STOP");

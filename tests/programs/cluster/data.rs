@@ -25,14 +25,14 @@ async fn a_downgrade_is_validated_enabled_and_cancelled() {
     let under_way = "etcdserver: cluster has a downgrade job in progress";
     for index in 0..3 {
         cluster.is_at(index, "3.6.0").await;
-        assert_eq!(http(cluster.ports[index] + 1, "GET", "/downgrade/enabled"), (200, "true".to_owned()));
+        assert_eq!(http(cluster.port(index) + 1, "GET", "/downgrade/enabled"), (200, "true".to_owned()));
     }
     let again = cluster.downgrade(follower, Enable, "3.5.0").await;
     refused(again, Code::FailedPrecondition, under_way);
     assert_eq!(cluster.downgrade(follower, Cancel, "").await.expect("called off"), "3.6");
     for index in 0..3 {
         cluster.is_at(index, "3.7.0").await;
-        assert_eq!(http(cluster.ports[index] + 1, "GET", "/downgrade/enabled"), (200, "false".to_owned()));
+        assert_eq!(http(cluster.port(index) + 1, "GET", "/downgrade/enabled"), (200, "false".to_owned()));
     }
 }
 
@@ -59,11 +59,11 @@ async fn a_member_that_lags_receives_a_snapshot() {
         "{}",
         cluster.server(behind).log()
     );
-    let page = http(cluster.ports[behind], "GET", "/metrics").1;
+    let page = http(cluster.port(behind), "GET", "/metrics").1;
     assert!(page.contains("etcd_network_snapshot_receive_success{From="), "{page}");
     assert!(page.contains("etcd_server_snapshot_apply_in_progress_total 0\n"), "{page}");
     let sent = "etcd_network_snapshot_send_success{To=";
-    until(sent, async || http(cluster.ports[leader], "GET", "/metrics").1.contains(sent).then_some(())).await;
+    until(sent, async || http(cluster.port(leader), "GET", "/metrics").1.contains(sent).then_some(())).await;
     // The member becomes leader with the received data, including leases, and accepts writes.
     cluster.move_leader(leader, cluster.id(behind).await).await.expect("moved");
     assert_eq!(cluster.leader().await, behind);
@@ -166,7 +166,7 @@ async fn expect_corrupt_alarm(cluster: &Cluster, witness: usize, id: u64) {
     assert_eq!(alarms, [AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 }]);
     refused(cluster.put(witness, "c", "1").await, Code::DataLoss, "etcdserver: corrupt cluster");
     assert_eq!(cluster.get(witness, "a").await.expect("a value"), "1", "reads go on");
-    assert!(http(cluster.ports[witness], "GET", "/metrics").1.contains("alarm_type=\"CORRUPT\""));
+    assert!(http(cluster.port(witness), "GET", "/metrics").1.contains("alarm_type=\"CORRUPT\""));
 }
 
 #[tokio::test]

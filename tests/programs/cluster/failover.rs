@@ -69,7 +69,7 @@ async fn no_request_fails_when_the_leader_changes() {
 /// Waits until this many writes of this member's clients are on their way.
 async fn has_proposals(cluster: &Cluster, index: usize, count: usize) {
     let line = format!("\netcd_server_proposals_pending {count}\n");
-    until(&line, async || http(cluster.ports[index], "GET", "/metrics").1.contains(&line).then_some(())).await;
+    until(&line, async || http(cluster.port(index), "GET", "/metrics").1.contains(&line).then_some(())).await;
 }
 
 #[tokio::test]
@@ -78,7 +78,7 @@ async fn a_write_is_not_repeated_after_its_http_client_has_closed_the_connection
     let (leader, [follower, _]) = leader_and_others(&cluster).await;
     cluster.put(follower, "first", "").await.expect("a write");
     cluster.server(leader).signal("-STOP");
-    let mut connection = TcpStream::connect(("127.0.0.1", cluster.ports[follower])).expect("connected");
+    let mut connection = TcpStream::connect(("127.0.0.1", cluster.port(follower))).expect("connected");
     let request = "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 14\r\n\r\n{\"key\":\"a2V5\"}";
     connection.write_all(request.as_bytes()).expect("sent");
     // The member can't tell this from a close, and the test can still read its decision.
@@ -189,7 +189,7 @@ async fn a_waiter_that_leaves_or_whose_member_stops_blocks_nobody() {
     waiter.await.expect("no panic").expect_err("the lock is taken");
     has_keys(&cluster, 1).await;
 
-    let mut connection = TcpStream::connect(("127.0.0.1", cluster.ports[leader])).expect("connected");
+    let mut connection = TcpStream::connect(("127.0.0.1", cluster.port(leader))).expect("connected");
     let body = r#"{"name":"bG9jaw==","lease":3}"#;
     write!(connection, "POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}", body.len())
         .expect("sent");

@@ -3,7 +3,6 @@
 use super::Cluster;
 use crate::common::{http, until};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
-use testkit::TempDir;
 use testkit::ports::free_ports;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -54,12 +53,10 @@ async fn relay_connection(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_readiness() {
     const RENEWALS: i64 = 600;
-    let ports = vec![free_ports(2), free_ports(2)];
+    let mut cluster = Cluster::prepare("forwarding", 2, &[]);
     let hidden = free_ports(1);
     // A request for one lease has about 100 bytes. If renewals didn't overlap, the first one would time out.
-    let (door, _) = relay(ports[0] + 1, hidden, 300).await;
-    let scratch = TempDir::new("cluster-forwarding");
-    let mut cluster = Cluster { scratch, flags: Vec::new(), ports, servers: vec![None, None] };
+    let (door, _) = relay(cluster.port(0) + 1, hidden, 300).await;
     cluster.start_with(0, "new", &cluster.names(2), &[&format!("--listen-peer-urls=http://127.0.0.1:{hidden}")]);
     cluster.start(1, "new", &cluster.names(2));
     cluster.serves(0).await;
@@ -78,9 +75,9 @@ async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_read
 
     door.abort();
     let mut waiting = Vec::new();
-    let readiness = || http(cluster.ports[1], "GET", "/readyz");
+    let readiness = || http(cluster.port(1), "GET", "/readyz");
     let is_named = |(status, body): &(u16, String)| *status == 503 && body.contains("can't be forwarded to the leader");
-    let is_alive = || ["/health", "/livez"].iter().all(|path| http(cluster.ports[1], "GET", path).0 == 200);
+    let is_alive = || ["/health", "/livez"].iter().all(|path| http(cluster.port(1), "GET", path).0 == 200);
     // The member commits writes, so a liveness probe must not restart it. Raft may first lose a read with the relay's streams.
     until("the cause in the readiness, before and after the liveness probes pass", async || {
         // The relay's connections end a moment later, so the first renewals may still get through.
@@ -89,7 +86,7 @@ async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_read
         (is_named(&readiness()) && is_alive() && is_named(&readiness())).then_some(())
     })
     .await;
-    let _door = relay(cluster.ports[0] + 1, hidden, 0).await;
+    let _door = relay(cluster.port(0) + 1, hidden, 0).await;
     until("readiness", async || (readiness().0 == 200).then_some(())).await;
 
     // The first of the leader's URLs passes everything but renewals.

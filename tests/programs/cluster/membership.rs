@@ -3,7 +3,6 @@
 use super::{Cluster, healthy, refused};
 use crate::common::{http, until};
 use proto::etcdserverpb::*;
-use testkit::ports::free_ports;
 use tonic::Code;
 
 #[tokio::test]
@@ -38,7 +37,7 @@ async fn members_are_added_promoted_and_removed() {
     let header = promoted.header.expect("a header");
     assert_eq!((header.revision, header.member_id), (0, cluster.id(follower).await));
     refused(cluster.promote(follower, id).await, Code::FailedPrecondition, not_learner);
-    let page = http(cluster.ports[cluster.leader().await], "GET", "/metrics").1;
+    let page = http(cluster.port(cluster.leader().await), "GET", "/metrics").1;
     assert!(page.contains("etcd_server_learner_promote_successes 1\n"), "{page}");
     assert!(page.contains(&format!("etcd_server_learner_promote_failures{{Reason=\"{not_learner}\"}} 2\n")), "{page}");
     until("the new voter knows", async || (!cluster.status(3).await.is_learner).then_some(())).await;
@@ -85,8 +84,7 @@ async fn updates(cluster: &Cluster, at: usize, of: usize) {
 
 /// Adds a fourth member as a learner, starts it with wrong flags first, and checks its responses. Returns its id.
 async fn learner(cluster: &mut Cluster, at: usize) -> u64 {
-    cluster.ports.push(free_ports(2));
-    cluster.servers.push(None);
+    cluster.prepare_another();
     let url = cluster.peer_url(3);
     let added = healthy(async || cluster.add(at, &[&url], true).await).await;
     let (member, header) = (added.member.expect("the member"), added.header.expect("a header"));
@@ -167,14 +165,13 @@ async fn a_promotion_finds_the_leader_from_the_peer_port_and_past_one_that_hangs
     let hung_id = cluster.id(hung).await;
     let mut ids = Vec::new();
     for index in 3..5 {
-        cluster.ports.push(free_ports(2));
-        cluster.servers.push(None);
+        cluster.prepare_another();
         let url = cluster.peer_url(index);
         ids.push(healthy(async || cluster.add(hung, &[&url], true).await).await.member.expect("the member").id);
         cluster.start(index, "existing", &cluster.names(index + 1));
         cluster.serves(index).await;
     }
-    let (peer_port, path) = (cluster.ports[follower] + 1, format!("/members/promote/{}", ids[0]));
+    let (peer_port, path) = (cluster.port(follower) + 1, format!("/members/promote/{}", ids[0]));
     let members = until("the first learner is ready", async || match http(peer_port, "POST", &path) {
         (200, members) => Some(members),
         (412, text) if text.contains("in sync with leader") => None,
@@ -203,8 +200,7 @@ async fn a_promotion_finds_the_leader_from_the_peer_port_and_past_one_that_hangs
 
 /// Adds a voter that is not started. Returns its id.
 async fn voter(cluster: &mut Cluster) -> u64 {
-    cluster.ports.push(free_ports(2));
-    cluster.servers.push(None);
+    cluster.prepare_another();
     let (leader, url) = (cluster.leader().await, cluster.peer_url(3));
     healthy(async || cluster.add(leader, &[&url], false).await).await.member.expect("the member").id
 }

@@ -15,7 +15,7 @@ mod saving;
 mod serving;
 mod usage;
 
-use crate::common::{Server, get, http, put, until};
+use crate::common::{QUORATE, Server, cluster_member, get, http, put, until};
 use bytes::Bytes;
 use client::rpc::etcdserverpb::cluster_client::ClusterClient;
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
@@ -24,15 +24,16 @@ use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::*;
 use std::path::PathBuf;
 use testkit::TempDir;
+use testkit::cluster::{AsMember, initial_cluster};
 use testkit::ports::free_ports;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// The members by index. 0, 1 and 2 form the cluster, others join later.
 struct Cluster {
+    servers: testkit::cluster::Cluster<Server>,
+    /// The flags of all members.
     flags: Vec<String>,
-    ports: Vec<u16>,
-    servers: Vec<Option<Server>>,
     /// The last field, so that it is removed after the members have exited.
     scratch: TempDir,
 }
@@ -40,33 +41,56 @@ struct Cluster {
 impl Cluster {
     /// Starts three members with these flags and waits until they serve requests.
     async fn form(name: &str, flags: &[&str]) -> Cluster {
-        let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        let ports = (0..3).map(|_| free_ports(2)).collect();
-        let scratch = TempDir::new(&format!("cluster-{name}"));
-        let mut cluster = Cluster { scratch, flags, ports, servers: (0..3).map(|_| None).collect() };
-        (0..3).for_each(|index| cluster.start(index, "new", &cluster.names(3)));
+        let mut cluster = Cluster::prepare(name, 3, flags);
+        cluster.servers.start_all().expect("the program starts");
         for index in 0..3 {
             cluster.serves(index).await;
         }
         cluster
     }
 
+    /// A cluster of `count` members that are not started yet.
+    fn prepare(name: &str, count: usize, flags: &[&str]) -> Cluster {
+        let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        let scratch = TempDir::new(&format!("cluster-{name}"));
+        let mut cluster = Cluster { servers: Default::default(), flags, scratch };
+        (0..count).for_each(|_| cluster.prepare_another());
+        cluster.servers.set_initial_cluster();
+        cluster
+    }
+
+    /// Gives the next index its ports. The member is neither added nor started.
+    fn prepare_another(&mut self) {
+        let index = self.servers.len();
+        let server = self.new_server(index, free_ports(2), &[]);
+        self.servers.insert(index, server);
+    }
+
+    fn new_server(&self, index: usize, port: u16, flags: &[&str]) -> Server {
+        cluster_member(index, QUORATE, self.scratch.path(), port).with(&self.flags).with(flags.iter().copied()).into()
+    }
+
+    /// The client port of a member. Its peer port is the next one.
+    fn port(&self, index: usize) -> u16 {
+        self.servers[index].port
+    }
+
     fn peer_url(&self, index: usize) -> String {
-        format!("http://127.0.0.1:{}", self.ports[index] + 1)
+        self.servers[index].member().peer_url()
     }
 
     /// The value of `--initial-cluster` for the first `count` members.
     fn names(&self, count: usize) -> String {
-        (0..count).map(|index| format!("m{index}={}", self.peer_url(index))).collect::<Vec<_>>().join(",")
+        initial_cluster(self.servers.members().take(count))
     }
 
     fn data(&self, index: usize) -> PathBuf {
-        self.scratch.path().join(format!("m{index}.etcd"))
+        self.servers[index].member().data.clone()
     }
 
     /// The log of a member, running or not.
     fn log(&self, index: usize) -> String {
-        std::fs::read_to_string(self.data(index).with_extension("log")).expect("a log")
+        self.servers[index].log()
     }
 
     /// Starts a member without waiting for it.
@@ -74,14 +98,11 @@ impl Cluster {
         self.start_with(index, state, cluster, &[]);
     }
 
+    /// The same with more flags for this start.
     fn start_with(&mut self, index: usize, state: &str, cluster: &str, flags: &[&str]) {
-        let name = format!("m{index}");
-        let mut all = vec!["--name", &name, "--initial-cluster", cluster, "--initial-cluster-state", state];
-        // Long enough for a busy machine, so that there are no unexpected elections.
-        all.extend(["--heartbeat-interval", "200", "--election-timeout", "2000"]);
-        all.extend(self.flags.iter().map(String::as_str));
-        all.extend(flags);
-        self.servers[index] = Some(Server::spawn_member(&self.data(index), self.ports[index], &all));
+        let flags = [&["--initial-cluster", cluster, "--initial-cluster-state", state], flags].concat();
+        self.servers[index] = self.new_server(index, self.port(index), &flags);
+        self.servers[index].member_mut().start().expect("the program starts");
     }
 
     /// Starts a stopped member again and waits until it serves requests.
@@ -91,16 +112,20 @@ impl Cluster {
     }
 
     async fn serves(&mut self, index: usize) {
-        let server = self.servers[index].as_mut().expect("it runs");
+        let server = &mut self.servers[index];
+        assert!(server.member().is_started(), "member {index} is not started");
         server.answers(async |channel| MaintenanceClient::new(channel).status(StatusRequest {}).await.is_ok()).await;
     }
 
     fn server(&self, index: usize) -> &Server {
-        self.servers[index].as_ref().expect("it runs")
+        assert!(self.servers[index].member().is_started(), "member {index} is not started");
+        &self.servers[index]
     }
 
+    /// Takes the process of a member, which then no longer counts as running.
     fn take(&mut self, index: usize) -> Server {
-        self.servers[index].take().expect("it runs")
+        assert!(self.servers[index].member().is_started(), "member {index} is not started");
+        self.servers[index].member_mut().detach().into()
     }
 
     async fn channel(&self, index: usize) -> Channel {
@@ -133,7 +158,7 @@ impl Cluster {
     }
 
     fn running(&self) -> Vec<usize> {
-        (0..self.servers.len()).filter(|index| self.servers[*index].is_some()).collect()
+        (0..self.servers.len()).filter(|index| self.servers[*index].member().is_started()).collect()
     }
 
     /// The index of the leader on which all running members agree.
@@ -205,7 +230,7 @@ impl Cluster {
     /// Waits until a member reports this cluster version.
     async fn is_at(&self, index: usize, version: &str) {
         let wanted = format!("\"etcdcluster\":\"{version}\"");
-        until(&wanted, async || http(self.ports[index], "GET", "/version").1.contains(&wanted).then_some(())).await;
+        until(&wanted, async || http(self.port(index), "GET", "/version").1.contains(&wanted).then_some(())).await;
     }
 }
 

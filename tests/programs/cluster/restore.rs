@@ -29,7 +29,7 @@ async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
     let mut cluster = Cluster::form("restore", &[]).await;
     cluster.put(0, "k", "saved").await.expect("put");
     let file = cluster.scratch.path().join("saved.db");
-    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    etcdctl(cluster.port(0), &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
     cluster.put(0, "k", "lost").await.expect("put");
     let old_id = cluster.status(0).await.header.expect("a header").cluster_id;
     (0..3).for_each(|index| cluster.take(index).kill());
@@ -48,7 +48,7 @@ async fn the_revision_is_raised_and_a_member_without_the_raise_is_refused() {
     cluster.serves(0).await;
     assert_eq!(cluster.get(0, "k").await.expect("a value"), "saved");
     assert_eq!(cluster.status(0).await.header.expect("a header").revision, RAISED);
-    let ended = etcdctl(cluster.ports[0], &["watch", "k", "--rev=4"]).expect_err("the watch ends");
+    let ended = etcdctl(cluster.port(0), &["watch", "k", "--rev=4"]).expect_err("the watch ends");
     assert!(ended.contains("required revision has been compacted"), "{ended}");
 
     cluster.take(2).kill();
@@ -70,7 +70,7 @@ async fn an_empty_member_ends_whether_it_starts_before_or_after_a_restored_one()
     let mut cluster = Cluster::form("restore-empty", &[]).await;
     cluster.put(0, "k", "saved").await.expect("put");
     let file = cluster.scratch.path().join("saved.db");
-    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    etcdctl(cluster.port(0), &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
     (0..3).for_each(|index| cluster.take(index).kill());
     restore(&cluster, 2, "etcdutl", &[]);
     (0..2).for_each(|index| std::fs::remove_dir_all(cluster.data(index)).expect("wiped"));
@@ -91,7 +91,7 @@ async fn an_empty_member_ends_whether_it_starts_before_or_after_a_restored_one()
 async fn doctor_tells_apart_the_clusters_that_restores_without_flags_have_made() {
     let mut cluster = Cluster::form("restore-twins", &[]).await;
     let file = cluster.scratch.path().join("saved.db");
-    etcdctl(cluster.ports[0], &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
+    etcdctl(cluster.port(0), &["snapshot", "save", &file.to_string_lossy()]).expect("a snapshot");
     (0..3).for_each(|index| cluster.take(index).kill());
     for index in 0..2 {
         std::fs::remove_dir_all(cluster.data(index)).expect("wiped");
@@ -100,7 +100,7 @@ async fn doctor_tells_apart_the_clusters_that_restores_without_flags_have_made()
         assert!(command.output().expect("it runs").status.success());
         cluster.restart(index).await;
     }
-    let endpoints = format!("--endpoints=127.0.0.1:{},127.0.0.1:{}", cluster.ports[0], cluster.ports[1]);
+    let endpoints = format!("--endpoints=127.0.0.1:{},127.0.0.1:{}", cluster.port(0), cluster.port(1));
     let output = testkit::process::command(programs().join("etcdctl")).args([&endpoints, "doctor"]).output();
     let report = String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned();
     assert!(report.contains("CRITICAL: There are two clusters with the same ID"), "{report}");

@@ -7,7 +7,6 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
 use std::path::Path;
 use testkit::TempDir;
-use testkit::ports::free_ports;
 
 const OLD: &str = "and can be restored, but it may be old";
 
@@ -24,7 +23,7 @@ fn revision_of(file: &Path) -> i64 {
 #[tokio::test]
 async fn a_member_without_a_leader_waits_for_one_and_otherwise_fails_but_keeps_the_file() {
     let mut cluster = Cluster::form("saving", &[]).await;
-    let (port, file) = (cluster.ports[0], cluster.scratch.path().join("saved.db"));
+    let (port, file) = (cluster.port(0), cluster.scratch.path().join("saved.db"));
     cluster.put(0, "k", "v").await.expect("put");
     cluster.take(1).kill();
     cluster.take(2).kill();
@@ -42,20 +41,19 @@ async fn a_member_without_a_leader_waits_for_one_and_otherwise_fails_but_keeps_t
 async fn a_learner_and_a_member_with_an_alarm_save() {
     let mut cluster = Cluster::form("saving-learner", &[]).await;
     let file = cluster.scratch.path().join("saved.db");
-    cluster.ports.push(free_ports(2));
-    cluster.servers.push(None);
+    cluster.prepare_another();
     let url = cluster.peer_url(3);
     healthy(async || cluster.add(0, &[&url], true).await).await;
     cluster.start(3, "existing", &cluster.names(4));
     cluster.serves(3).await;
     cluster.put(0, "k", "v").await.expect("put");
-    save(cluster.ports[3], &file, &[]).expect("a learner saves");
+    save(cluster.port(3), &file, &[]).expect("a learner saves");
     assert_eq!(revision_of(&file), 2);
     for alarm in [AlarmType::Nospace, AlarmType::Corrupt] {
         let request =
             AlarmRequest { action: AlarmAction::Activate as i32, member_id: cluster.id(0).await, alarm: alarm as i32 };
         cluster.server(0).maintenance().await.alarm(request).await.expect("an alarm");
-        save(cluster.ports[0], &file, &[]).expect("an alarm doesn't matter");
+        save(cluster.port(0), &file, &[]).expect("an alarm doesn't matter");
     }
 }
 

@@ -22,14 +22,14 @@ async fn each_member_serves_the_whole_cluster() {
         assert_eq!(cluster.get(index, "a").await.expect("a value"), "1", "at {index}");
     }
     for index in 0..3 {
-        let members = http(cluster.ports[index] + 1, "GET", "/members").1;
+        let members = http(cluster.port(index) + 1, "GET", "/members").1;
         assert_eq!(members.matches("\"clientURLs\"").count(), 3, "{members}");
         cluster.is_at(index, "3.7.0").await;
         let release = concat!("\"etcdserver\":\"", env!("CARGO_PKG_VERSION"), "\"");
-        assert!(http(cluster.ports[index] + 1, "GET", "/version").1.contains(release));
+        assert!(http(cluster.port(index) + 1, "GET", "/version").1.contains(release));
     }
     leases(&cluster, leader, follower, other).await;
-    let page = http(cluster.ports[follower], "GET", "/metrics").1;
+    let page = http(cluster.port(follower), "GET", "/metrics").1;
     let (own, remote) = (cluster.id(follower).await, cluster.id(leader).await);
     let series = format!("etcd_network_active_peers{{Local=\"{own:x}\",Remote=\"{remote:x}\"}} 1");
     assert!(page.contains(&series), "{series} in {page}");
@@ -189,7 +189,7 @@ async fn without_a_leader_reads_end_after_two_timeouts() {
         let refusal = refusal.expect("a read").expect("no leader");
         assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, "etcdserver: request timed out"));
     }
-    let page = http(cluster.ports[rest], "GET", "/metrics").1;
+    let page = http(cluster.port(rest), "GET", "/metrics").1;
     let expired = page.lines().find_map(|line| line.strip_prefix("etcd_server_slow_read_indexes_total "));
     let expired: u32 = expired.expect("a counter").parse().expect("a number");
     assert!((1..=2).contains(&expired), "{expired} timeouts");

@@ -3,33 +3,31 @@
 
 use super::{Browser, base64, rows};
 use crate::auth::{self, DENIED, NO_CREDENTIALS};
-use crate::common::{Server, certificate, until};
+use crate::common::{QUORATE, Server, certificate, cluster_member, until};
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use proto::authpb::permission::Type;
 use serde_json::{Value, json};
 use std::path::Path;
 use testkit::TempDir;
+use testkit::cluster::Cluster;
 use testkit::ports::free_ports;
 
 /// Each member has four ports: for the test's own calls, for peers, for the console, and the advertised one.
-async fn form(dir: &Path, tls: &tls::Settings) -> Vec<Server> {
-    let ports = [0; 3].map(|_| free_ports(4));
-    let cluster = [0, 1, 2].map(|index| format!("m{index}=http://127.0.0.1:{}", ports[index] + 1)).join(",");
-    let spawn = |(index, port): (usize, u16)| {
+async fn form(dir: &Path, tls: &tls::Settings) -> Cluster<Server> {
+    let (cert, key) = (tls.cert.to_str().expect("text"), tls.key.to_str().expect("text"));
+    let mut servers = Cluster::new((0..3).map(|index| {
+        let port = free_ports(4);
         let (console, advertised) = (port + 2, port + 3);
         let flags = format!(
-            "--name=m{index} --initial-cluster={cluster} --heartbeat-interval=200 --election-timeout=2000 \
-             --listen-client-urls=http://127.0.0.1:{port},https://127.0.0.1:{advertised} --bcrypt-cost=4 \
+            "--listen-client-urls=http://127.0.0.1:{port},https://127.0.0.1:{advertised} --bcrypt-cost=4 \
              --advertise-client-urls=https://127.0.0.1:{advertised} --client-cert-auth \
              --listen-console-urls=https://127.0.0.1:{console} --console-write"
         );
-        let mut flags: Vec<&str> = flags.split(' ').collect();
-        let (cert, key) = (tls.cert.to_str().expect("text"), tls.key.to_str().expect("text"));
-        flags.extend(["--cert-file", cert, "--key-file", key, "--trusted-ca-file", cert]);
-        Server::spawn_member(&dir.join(format!("m{index}.etcd")), port, &flags)
-    };
-    let mut servers: Vec<Server> = ports.into_iter().enumerate().map(spawn).collect();
-    for server in &mut servers {
+        let member = cluster_member(index, QUORATE, dir, port).with(flags.split(' '));
+        Server::from(member.with(["--cert-file", cert, "--key-file", key, "--trusted-ca-file", cert]))
+    }));
+    servers.start_all().expect("the program starts");
+    for server in servers.values_mut() {
         server.ready().await;
     }
     servers
@@ -86,7 +84,7 @@ async fn one_console_reaches_all_members_with_the_rights_of_its_user() {
         root.overview(name, |overview| member(overview, name)["role"] == "leader").await;
     }
 
-    servers.remove(2).kill();
+    servers.remove(&2).expect("a member").kill();
     servers[1].signal("-STOP");
     let alone = root.overview("no leader", |overview| overview["leader"].is_null()).await;
     assert_eq!(["m0", "m1", "m2"].map(|name| member(&alone, name)["reachable"] == true), [true, false, false]);

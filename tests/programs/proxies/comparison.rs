@@ -21,9 +21,10 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
 use super::links::Traffic;
-use super::world::{Fault, LEARNER, QUORATE, World};
+use super::world::{Fault, LEARNER, World};
 use super::{Renewals, Stream};
 use crate::auth::Caller;
+use crate::common::QUORATE;
 use crate::common::{get, put, until};
 
 /// Only the first few are written often.
@@ -234,7 +235,7 @@ impl Run<'_> {
         let compaction = CompactionRequest { revision: self.compacted, physical: false };
         KvClient::new(self.direct.clone()).compact(compaction).await.expect("a compaction");
         // Each voter must have applied it before a watch asks for what it has removed.
-        for server in &self.world.servers[..3] {
+        for server in self.world.servers.values().take(3) {
             get(&mut server.kv().await, "none").await;
         }
     }

@@ -3,14 +3,14 @@
 use futures_util::future::join_all;
 use proto::etcdserverpb::{RangeRequest, StatusRequest, StatusResponse};
 use testkit::TempDir;
+use testkit::cluster::{Cluster, initial_cluster};
 use testkit::events::happened;
 use testkit::ports::free_ports;
 
 use super::Proxy;
 use super::links::{Links, Traffic};
-use crate::common::{Server, etcdctl, until};
+use crate::common::{QUORATE, Server, cluster_member, etcdctl, until};
 
-pub const QUORATE: &str = env!("CARGO_BIN_EXE_etcd");
 pub const LEARNER: usize = 3;
 const STREAMS_MAX: &str = "--max-concurrent-streams=16";
 
@@ -23,7 +23,7 @@ pub enum Fault {
 
 /// Three voters and a learner. The first member never has a fault.
 pub struct World {
-    pub servers: Vec<Server>,
+    pub servers: Cluster<Server>,
     pub is_quorate: bool,
     /// Between the proxy and the members.
     pub client_links: Links,
@@ -38,41 +38,31 @@ impl World {
         let scratch = TempDir::new("proxy-comparison");
         let (peer_links, client_links) = (Links::default(), Links::default());
         let ports = [(); 4].map(|()| free_ports(2));
-        let urls = join_all(ports.map(|port| peer_links.relay(port + 1))).await;
-        let spawn = |index: usize, count: usize, state: &str| {
-            let cluster: Vec<String> = (0..count).map(|index| format!("m{index}={}", urls[index])).collect();
-            let flags = [
-                format!("--name=m{index}"),
-                format!("--initial-cluster={}", cluster.join(",")),
-                format!("--initial-cluster-state={state}"),
-                format!("--initial-advertise-peer-urls={}", urls[index]),
-                "--heartbeat-interval=200".to_owned(),
-                "--election-timeout=2000".to_owned(),
-                "--strict-reconfig-check=false".to_owned(),
-                STREAMS_MAX.to_owned(),
-            ];
-            Server::spawn_program(
-                program,
-                &scratch.path().join(format!("m{index}")),
-                ports[index],
-                &flags.each_ref().map(String::as_str),
-            )
+        let relays = join_all(ports.map(|port| peer_links.relay_at("127.0.0.1:0", port + 1))).await;
+        let member = |index: usize| {
+            let member = cluster_member(index, program, scratch.path(), ports[index]);
+            let mut member = member.with(["--strict-reconfig-check=false", STREAMS_MAX]);
+            member.advertised.peer_port = relays[index].port();
+            member
         };
-        let mut servers: Vec<Server> = (0..3).map(|index| spawn(index, 3, "new")).collect();
-        join_all(servers.iter_mut().map(Server::ready)).await;
+        let mut servers = Cluster::new((0..LEARNER).map(|index| Server::from(member(index))));
+        servers.start_all().expect("the program starts");
+        join_all(servers.values_mut().map(Server::ready)).await;
         // The relays run on this thread's runtime, so a command must not block it.
         let run = async |port: u16, words: Vec<String>| {
             let command = move || etcdctl(port, &words.iter().map(String::as_str).collect::<Vec<_>>()).ok();
             tokio::task::spawn_blocking(command).await.expect("no panic")
         };
-        let add = ["member", "add", "m3", "--learner", "--peer-urls", &urls[3]].map(str::to_owned);
+        let mut learner = member(LEARNER);
+        let add = ["member", "add", "m3", "--learner", "--peer-urls", &learner.peer_url()].map(str::to_owned);
         until("the addition", async || run(ports[0], add.to_vec()).await).await;
-        servers.push(spawn(3, 4, "existing"));
+        learner.join(initial_cluster(servers.members().chain([&learner])));
+        servers.insert(LEARNER, Server::spawn_as(learner));
         until("the learner", async || run(ports[3], vec!["endpoint".into(), "status".into()]).await).await;
-        let endpoints = join_all(servers.iter().rev().map(|server| client_links.relay(server.port))).await.join(",");
+        let endpoints = join_all(servers.values().rev().map(|server| client_links.relay(server.port))).await.join(",");
         let command = testkit::process::command(std::env::var("QUORATE_PROXY").as_deref().unwrap_or(QUORATE));
         let proxy = Proxy::start_by(command, "grpc-proxy", &["--endpoints", &endpoints]).await;
-        let statuses = join_all(servers.iter().map(status)).await;
+        let statuses = join_all(servers.values().map(status)).await;
         let ids = statuses.iter().map(|status| status.header.expect("a header").member_id).collect();
         World { servers, is_quorate: program == QUORATE, client_links, proxy, ids, peer_links, _scratch: scratch }
     }
@@ -91,7 +81,7 @@ impl World {
             }
         }
         self.peer_links.set(traffic);
-        for (index, server) in self.servers.iter().enumerate() {
+        for (&index, server) in self.servers.iter() {
             server.signal(if faults.contains(&(index, Fault::Hangs)) { "-STOP" } else { "-CONT" });
         }
         until("the leaders", async || self.has_settled(faults).await.then_some(())).await;
