@@ -3,14 +3,13 @@
 
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
-use crate::cluster::hashes;
-use crate::cluster::member::{Member, MemberAddress};
+use crate::cluster::{hashes, member};
 use crate::v2::Connection;
 use crate::v2::tree::ask;
 use crate::workload::{self, Contents};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use testkit::server::{ServerConfig, tail};
+use testkit::server::ServerConfig;
 
 const STEPS: usize = 200;
 /// How long an upgrade of the cluster version may take. The leader checks the members' versions every four seconds.
@@ -103,18 +102,15 @@ async fn wait_for_version(port: u16, version: &str) -> Result<(), BoxError> {
 
 /// A new member with this program joins, receives the contents, becomes a voter, and is removed again.
 async fn join(binary: &Path, first: &ServerConfig, folder: &Path) -> Result<(), BoxError> {
-    std::fs::create_dir_all(folder)?;
-    let address = MemberAddress::loopback(first.port + 2);
-    let mut member = Member::new("joined", binary, address, folder.join("member").join("data"));
-    member.initial =
-        (format!("default=http://127.0.0.1:{},joined={}", first.port + 1, member.address.peer_url()), "existing");
-    let (known, new) = (MemberClient::new(&first.url(), CALL)?, MemberClient::new(&member.address.client_url(), CALL)?);
-    let id = known.member_add(&member.address.peer_url(), true).await?.member.ok_or("no member was added")?.id;
+    let mut member = member::new("joined", binary, member::address(first.port, 1), folder)?;
+    let (known, new) = (MemberClient::new(&first.url(), CALL)?, MemberClient::new(&member.client_url(), CALL)?);
+    let added = known.member_add(&member.peer_url(), true).await?;
+    let id = member::join(&mut member, &added);
     member.start()?;
     let deadline = Instant::now() + RAISING;
     while let Err(refusal) = known.member_promote(id).await {
-        if !member.running()? || Instant::now() > deadline {
-            return Err(format!("{refusal}\n{}", tail(&member.log())).into());
+        if !member.is_running()? || Instant::now() > deadline {
+            return Err(format!("{refusal}\n{}", member.tail()).into());
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -128,5 +124,5 @@ async fn join(binary: &Path, first: &ServerConfig, folder: &Path) -> Result<(), 
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    member.kill()
+    Ok(member.kill()?)
 }

@@ -3,7 +3,7 @@
 
 use super::server::{FAST_PASSWORDS, add_role, add_user, put, put_of, range, refused};
 use crate::BoxError;
-use crate::cluster::member::{Member, MemberAddress};
+use crate::cluster::member;
 use crate::cluster::mixed::Program;
 use client::{Client, Config, Credentials, Error, methods};
 use proto::authpb::permission::Type;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
-use testkit::server::tail;
+use testkit::cluster::Cluster;
 use tokio::task::JoinSet;
 
 /// How long a member may take to respond after a fault.
@@ -41,7 +41,7 @@ pub struct ClusterMembers {
 }
 
 struct AuthCluster {
-    members: Vec<Member>,
+    members: Cluster,
     /// Passwords by user. The user `u1` may write `u1/`.
     passwords: BTreeMap<String, String>,
     /// The last field, so that it is removed after the processes that write to it have ended.
@@ -53,9 +53,7 @@ pub async fn run(options: &ClusterMembers) -> Result<(), BoxError> {
     let mut stage = AuthCluster::form(options).await?;
     let played = stage.run_tests(options).await;
     if played.is_err() {
-        for member in &stage.members {
-            println!("--- {}\n{}", member.name, tail(&member.log()));
-        }
+        println!("{}", stage.members.tails());
     }
     played
 }
@@ -65,20 +63,13 @@ impl AuthCluster {
         let scratch = TempDir::new(&format!("auth-{}", options.name));
         let mut members = Vec::new();
         for (index, program) in options.programs.iter().enumerate() {
-            let folder = scratch.path().join(format!("m{index}"));
-            std::fs::create_dir_all(&folder)?;
-            let address = MemberAddress::loopback(options.port + 2 * u16::try_from(index)?);
-            let mut member =
-                Member::new(&format!("{}-{index}", program.name), &program.binary, address, folder.join("data"));
-            let flags = ["--snapshot-count", SNAPSHOT_COUNT].iter().chain(FAST_PASSWORDS).map(ToString::to_string);
-            member.extra = flags.chain(program.flags.iter().cloned()).collect();
-            members.push(member);
+            let (name, address) = (format!("{}-{index}", program.name), member::address(options.port, index));
+            let member = member::new(&name, &program.binary, address, scratch.path())?;
+            let member = member.with(["--snapshot-count", SNAPSHOT_COUNT]).with(FAST_PASSWORDS.iter().copied());
+            members.push(member.with(&program.flags));
         }
-        let initial: Vec<String> = members.iter().map(|m| format!("{}={}", m.name, m.address.peer_url())).collect();
-        for member in &mut members {
-            member.initial.0 = initial.join(",");
-            member.start()?;
-        }
+        let mut members = Cluster::new(members);
+        members.start_all()?;
         Ok(AuthCluster { scratch, members, passwords: BTreeMap::new() })
     }
 
@@ -112,34 +103,24 @@ impl AuthCluster {
         self.members[index].name.starts_with("ours")
     }
 
-    fn client(&self, index: usize, user: Option<&str>) -> Client {
-        let password = |user: &str| self.passwords.get(user).cloned().unwrap_or_default();
-        self.client_with(index, user.map(|user| Credentials { user: user.to_owned(), password: password(user) }), None)
+    fn credentials(&self, user: &str) -> Credentials {
+        Credentials { user: user.to_owned(), password: self.passwords.get(user).cloned().unwrap_or_default() }
     }
 
-    fn client_with(&self, index: usize, credentials: Option<Credentials>, token: Option<String>) -> Client {
-        let endpoints = vec![self.members[index].address.client_url()];
-        let config = Config { endpoints, credentials, token, ..Config::default() };
-        let client = Client::new(config).expect("invariant: the endpoint of a member is well formed");
-        client.until(Some(tokio::time::Instant::now() + CALL))
+    fn client(&self, index: usize, user: Option<&str>) -> Client {
+        client_at(self.members[index].client_url(), user.map(|user| self.credentials(user)), None)
+    }
+
+    fn bearer(&self, index: usize, token: &str) -> Client {
+        client_at(self.members[index].client_url(), None, Some(token.to_owned()))
     }
 
     /// Waits until a member responds to a linearizable read.
     async fn answers(&mut self, index: usize, user: Option<&str>) -> Result<(), BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        loop {
-            let member = &mut self.members[index];
-            if let Some(status) = member.ended()? {
-                return Err(format!("{} ended with {status}", member.name).into());
-            }
-            match self.client(index, user).call(&methods::RANGE, range("probe", "")).await {
-                Ok(_) => return Ok(()),
-                Err(error) if Instant::now() > deadline => {
-                    return Err(format!("member {index} does not respond: {error}").into());
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+        let (url, credentials) = (self.members[index].client_url(), user.map(|user| self.credentials(user)));
+        let probe =
+            async || client_at(url.clone(), credentials.clone(), None).call(&methods::RANGE, range("probe", "")).await;
+        member::wait_until_ready(&mut self.members[index], RECOVERY, probe).await
     }
 
     async fn create_user(&mut self, index: usize, name: &str, maker: Option<&str>) -> Result<(), BoxError> {
@@ -240,7 +221,7 @@ impl AuthCluster {
                 if !self.is_ours(to) {
                     self.answers(to, Some("root")).await?;
                 }
-                let bearer = self.client_with(to, None, Some(token.clone()));
+                let bearer = self.bearer(to, &token);
                 let outcome = put(&bearer, "late/token", "x").await;
                 outcome.map_err(|error| format!("a token of member {from} on member {to}: {error}"))?;
             }
@@ -256,7 +237,7 @@ impl AuthCluster {
 
     /// Stops a member for so long that it needs a snapshot.
     async fn stop_until_snapshot_needed(&mut self, index: usize) -> Result<(), BoxError> {
-        self.members[index].stop().await?;
+        member::stop(&mut self.members[index]).await?;
         let other = (index + 1) % self.members.len();
         self.answers(other, Some("root")).await?;
         let mut writers = JoinSet::new();
@@ -291,7 +272,7 @@ impl AuthCluster {
             return Err(silence);
         }
         writers.shutdown().await;
-        let url = format!("{}/metrics", self.members[index].address.client_url());
+        let url = format!("{}/metrics", self.members[index].client_url());
         let metrics = Command::new("curl").args(["-sS", &url]).output()?.stdout;
         let received = |line: &str| line.starts_with("etcd_network_snapshot_receive_success") && !line.ends_with(" 0");
         if String::from_utf8_lossy(&metrics).lines().any(received) {
@@ -328,7 +309,7 @@ impl AuthCluster {
                 refused(&format!("{name} on member {index} after the change"), outcome, WRONG_PASSWORD)?;
             }
             for token in &tokens {
-                let bearer = self.client_with(index, None, Some(token.clone()));
+                let bearer = self.bearer(index, token);
                 let outcome = put(&bearer, &format!("{changed}/token"), "x").await;
                 refused(&format!("an old token on member {index}"), outcome, INVALID_TOKEN)?;
             }
@@ -350,7 +331,7 @@ impl AuthCluster {
             return Err(format!("hashes at revision {revision} differ: {hashes:?}; see {:?}", self.scratch).into());
         }
         println!("    hashes of {} members equal at revision {revision}", hashes.len());
-        if self.members.iter().all(|member| member.name.starts_with("ours")) {
+        if self.members.values().all(|member| member.name.starts_with("ours")) {
             self.same_databases().await
         } else {
             Ok(())
@@ -370,4 +351,10 @@ impl AuthCluster {
         println!("    database hashes equal, including users and passwords");
         Ok(())
     }
+}
+
+fn client_at(url: String, credentials: Option<Credentials>, token: Option<String>) -> Client {
+    let config = Config { endpoints: vec![url], credentials, token, ..Config::default() };
+    let client = Client::new(config).expect("invariant: the endpoint of a member is well formed");
+    client.until(Some(tokio::time::Instant::now() + CALL))
 }

@@ -2,12 +2,12 @@
 //! The suites `cluster-faults`, `mixed`, `mixed-random`, `transfer` and `hostile-peer` use these modules.
 
 pub mod client;
+pub mod connected;
 pub mod failpoints;
 pub mod faults;
 pub mod hashes;
 pub mod hostile;
 pub mod load;
-mod loopback;
 pub mod member;
 pub mod mixed;
 pub mod random;

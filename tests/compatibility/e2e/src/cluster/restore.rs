@@ -1,14 +1,13 @@
 //! Restores one snapshot as a new cluster, each member with the tool of its own program. The members must find each
 //! other, since all tools create the same ids if they keep the revision.
 
-use super::client::MemberClient;
-use super::member::{Member, MemberAddress};
+use super::connected::{self, ConnectedMember};
+use super::member;
 use crate::BoxError;
-use crate::cluster::{RECOVERY, hashes};
 use crate::workload::{Contents, contents};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-use testkit::server::tail;
+use std::time::Duration;
+use testkit::cluster::{Cluster, Member, initial_cluster};
 
 const CALL: Duration = Duration::from_secs(8);
 
@@ -34,28 +33,18 @@ pub async fn run(
 ) -> Result<(), BoxError> {
     let mut members = Vec::new();
     for (index, tools) in releases.iter().enumerate() {
-        let folder = folder.join(format!("p{index}"));
-        std::fs::create_dir_all(&folder)?;
-        let address = MemberAddress::loopback(port + 2 * index as u16);
-        let mut member = Member::new(&format!("m{index}"), &tools.server, address, folder.join("data"));
-        member.extra.clone_from(&tools.flags);
-        members.push(member);
+        let member = member::new(&format!("m{index}"), &tools.server, member::address(port, index), folder)?;
+        members.push(ConnectedMember::new(member.with(&tools.flags), CALL)?);
     }
-    let initial: Vec<String> = members.iter().map(|m| format!("{}={}", m.name, m.address.peer_url())).collect();
-    let initial = initial.join(",");
-    for (member, tools) in members.iter_mut().zip(releases) {
-        member.initial.0.clone_from(&initial);
-        restore(tools, file, member)?;
+    let mut cluster = Cluster::new(members);
+    for (member, tools) in cluster.members().zip(releases) {
+        restore(tools, file, member, &initial_cluster(cluster.members()))?;
     }
-    members.iter_mut().try_for_each(Member::start)?;
-    let done = judge(&members, saved).await;
-    done.map_err(|failure| {
-        let logs: Vec<String> = members.iter().map(|member| tail(&member.log())).collect();
-        format!("{failure}\n{}", logs.join("\n")).into()
-    })
+    let done = judge(&mut cluster, saved).await;
+    done.map_err(|failure| format!("{failure}\n{}", cluster.tails()).into())
 }
 
-fn restore(tools: &ReleaseTools, file: &Path, member: &Member) -> Result<(), BoxError> {
+fn restore(tools: &ReleaseTools, file: &Path, member: &Member, initial_cluster: &str) -> Result<(), BoxError> {
     let output = testkit::process::command(&tools.tool)
         .env("ETCDCTL_API", "3")
         .args(["snapshot", "restore"])
@@ -63,8 +52,8 @@ fn restore(tools: &ReleaseTools, file: &Path, member: &Member) -> Result<(), Box
         .args(tools.restore_flags)
         .arg("--data-dir")
         .arg(&member.data)
-        .args(["--name", &member.name, "--initial-cluster", &member.initial.0])
-        .args(["--initial-cluster-token", "restored", "--initial-advertise-peer-urls", &member.address.peer_url()])
+        .args(["--name", &member.name, "--initial-cluster", initial_cluster])
+        .args(["--initial-cluster-token", "restored", "--initial-advertise-peer-urls", &member.peer_url()])
         .output()?;
     if output.status.success() {
         return Ok(());
@@ -72,29 +61,21 @@ fn restore(tools: &ReleaseTools, file: &Path, member: &Member) -> Result<(), Box
     Err(format!("{} failed to restore: {}", tools.tool.display(), String::from_utf8_lossy(&output.stderr)).into())
 }
 
-async fn judge(members: &[Member], saved: &Contents) -> Result<(), BoxError> {
-    let clients = members.iter().map(|member| MemberClient::new(&member.address.client_url(), CALL));
-    let clients = clients.collect::<Result<Vec<_>, _>>()?;
-    let deadline = Instant::now() + RECOVERY;
-    for client in &clients {
-        while let Err(status) = client.get("probe", false).await {
-            if Instant::now() > deadline {
-                return Err(format!("a restored member does not respond: {status}").into());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+async fn judge(cluster: &mut Cluster<ConnectedMember>, saved: &Contents) -> Result<(), BoxError> {
+    connected::start(cluster).await?;
+    for ConnectedMember { client, .. } in cluster.values() {
         let found = contents(&client.channel()).await?;
         if found != *saved {
             return Err(format!("a restored member has {found:?} instead of {saved:?}").into());
         }
         let known = client.members().await?.members;
-        if known.len() != members.len() {
+        if known.len() != cluster.len() {
             return Err(format!("the members according to a restored one: {known:?}").into());
         }
     }
-    for (index, client) in clients.iter().enumerate() {
-        client.put(&format!("restored/{index}"), "x").await?;
+    for (index, member) in cluster.iter() {
+        member.client.put(&format!("restored/{index}"), "x").await?;
     }
-    hashes::compare(&clients.iter().collect::<Vec<_>>()).await?;
+    connected::same_hashes(cluster).await?;
     Ok(())
 }

@@ -3,7 +3,8 @@
 //! member is a voter. Then the same is checked for a range with an equally large response.
 
 use super::client::MemberClient;
-use super::member::{Member, MemberAddress};
+use super::connected::ConnectedMember;
+use super::member;
 use crate::BoxError;
 use proto::etcdserverpb::RangeRequest;
 use rand::rngs::SmallRng;
@@ -11,8 +12,11 @@ use rand::{Rng, SeedableRng};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
-use testkit::server::tail;
+use testkit::cluster::{Cluster, Member, initial_cluster};
 
+/// The numbers of the two members.
+const SENDER: usize = 0;
+const RECEIVER: usize = 1;
 /// The size of a value.
 const VALUE: usize = 1 << 20;
 /// The number of concurrent writes.
@@ -64,53 +68,60 @@ pub struct Transfer {
 /// Sends a database of about this size, with ports from `port` on.
 pub async fn run(binary: &Path, mib: u64, port: u16) -> Result<Transfer, BoxError> {
     let scratch = TempDir::new("transfer");
-    let done = send(binary, scratch.path(), mib, port).await;
-    done.map_err(|failure| {
-        let logs: Vec<String> = ["m0", "m1"].map(|name| tail(&scratch.path().join(name).with_extension("log"))).into();
-        format!("{failure}\n{}", logs.join("\n")).into()
-    })
+    let timeout = TIMEOUT + TIMEOUT_PER_MIB * u32::try_from(mib)?;
+    let (quota, kept) = (((mib + 256) * 2) << 20, KEPT.to_string());
+    let mut cluster = Cluster::default();
+    for index in 0..2 {
+        let member = member::new(&format!("m{index}"), binary, member::address(port, index), scratch.path())?
+            .with([format!("--quota-backend-bytes={quota}"), "--max-wals=1".to_owned()])
+            .with([format!("--snapshot-count={kept}"), format!("--snapshot-catchup-entries={kept}")]);
+        cluster.insert(index, ConnectedMember::new(member, timeout)?);
+    }
+    let done = send(&mut cluster, mib, timeout).await;
+    done.map_err(|failure| format!("{failure}\n{}", cluster.tails()).into())
 }
 
-async fn send(binary: &Path, folder: &Path, mib: u64, port: u16) -> Result<Transfer, BoxError> {
-    let timeout = TIMEOUT + TIMEOUT_PER_MIB * u32::try_from(mib)?;
-    let (mut sender, sending) = member(binary, folder, 0, port, mib, timeout)?;
-    sender.start()?;
-    serves(&sending, timeout).await?;
-    let empty = resident(&sender, "VmRSS:")?;
+async fn send(cluster: &mut Cluster<ConnectedMember>, mib: u64, timeout: Duration) -> Result<Transfer, BoxError> {
+    let (sending, receiving) = (cluster[SENDER].client.clone(), cluster[RECEIVER].client.clone());
+    let sender = &mut cluster[SENDER];
+    sender.process.start()?;
+    sender.ready_within(timeout).await?;
+    let empty = resident(&sender.process, "VmRSS:")?;
     fill(&sending, mib).await?;
     // Excludes the memory that writing the database needed.
-    sender.stop().await?;
-    sender.start()?;
-    serves(&sending, timeout).await?;
-    let idle = resident(&sender, "VmRSS:")?;
+    member::stop(&mut sender.process).await?;
+    sender.process.start()?;
+    sender.ready_within(timeout).await?;
+    let idle = resident(&sender.process, "VmRSS:")?;
     let bytes = sending.status().await?.db_size;
     if u64::try_from(bytes)? < mib << 20 {
         return Err(format!("the database has only {bytes} bytes").into());
     }
 
-    let (mut receiver, receiving) = member(binary, folder, 1, port + 2, mib, timeout)?;
-    let id = sending.member_add(&receiver.address.peer_url(), true).await?.member.ok_or("no member was added")?.id;
-    receiver.initial = (format!("{},{}", sender.initial.0, receiver.initial.0), "existing");
-    forget_peak(&sender)?;
+    forget_peak(&cluster[SENDER].process)?;
+    let both = initial_cluster(cluster.members());
+    let receiver = &mut cluster[RECEIVER].process;
+    let id = sending.member_add(&receiver.peer_url(), true).await?.member.ok_or("no member was added")?.id;
+    receiver.join(both);
     let began = Instant::now();
     receiver.start()?;
     let deadline = began + timeout;
     while let Err(status) = sending.member_promote(id).await {
-        if !status.message().contains("in sync with leader") || Instant::now() > deadline || !receiver.running()? {
+        if !status.message().contains("in sync with leader") || Instant::now() > deadline || !receiver.is_running()? {
             return Err(format!("the new member is not promoted: {status}").into());
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let took = began.elapsed();
-    let sender_memory = Memory { idle, peak: resident(&sender, "VmHWM:")? };
-    let receiver_memory = Memory { idle: empty, peak: resident(&receiver, "VmHWM:")? };
+    let (sender, receiver) = (&cluster[SENDER].process, &cluster[RECEIVER].process);
+    let sender_memory = Memory { idle, peak: resident(sender, "VmHWM:")? };
+    let receiver_memory = Memory { idle: empty, peak: resident(receiver, "VmHWM:")? };
 
     same(&sending, &receiving).await?;
-    let log = std::fs::read_to_string(receiver.log())?;
-    if !log.contains("received and saved database snapshot") {
+    if !receiver.log().contains("received and saved database snapshot") {
         return Err("the new member received log entries instead of a snapshot".into());
     }
-    let range = range(&sender, &sending).await?;
+    let range = range(sender, &sending).await?;
     Ok(Transfer { bytes, took, sender: sender_memory, receiver: receiver_memory, range })
 }
 
@@ -123,36 +134,6 @@ async fn range(member: &Member, client: &MemberClient) -> Result<Memory, BoxErro
         return Err(format!("a range returned {found} keys instead of {RANGE_KEYS}").into());
     }
     Ok(Memory { idle, peak: resident(member, "VmHWM:")? })
-}
-
-fn member(
-    binary: &Path,
-    folder: &Path,
-    index: u16,
-    port: u16,
-    mib: u64,
-    timeout: Duration,
-) -> Result<(Member, MemberClient), BoxError> {
-    let folder = folder.join(format!("m{index}"));
-    std::fs::create_dir_all(&folder)?;
-    let address = MemberAddress::loopback(port);
-    let client = MemberClient::new(&address.client_url(), timeout)?;
-    let mut member = Member::new(&format!("m{index}"), binary, address, folder.join("data"));
-    let (quota, kept) = (((mib + 256) * 2) << 20, KEPT.to_string());
-    member.extra = vec![format!("--quota-backend-bytes={quota}"), "--max-wals=1".to_owned()];
-    member.extra.extend([format!("--snapshot-count={kept}"), format!("--snapshot-catchup-entries={kept}")]);
-    Ok((member, client))
-}
-
-async fn serves(client: &MemberClient, timeout: Duration) -> Result<(), BoxError> {
-    let deadline = Instant::now() + timeout;
-    while let Err(status) = client.get("probe", false).await {
-        if Instant::now() > deadline {
-            return Err(format!("a member does not respond: {status}").into());
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
 }
 
 /// Writes `mib` different values of 1 MiB.
@@ -188,11 +169,11 @@ async fn same(one: &MemberClient, other: &MemberClient) -> Result<(), BoxError> 
 }
 
 fn resident(member: &Member, line: &str) -> Result<u64, BoxError> {
-    member.memory_kib(line).ok_or_else(|| format!("{} has no {line}", member.name).into())
+    member::memory_kib(member, line).ok_or_else(|| format!("{} has no {line}", member.name).into())
 }
 
 /// Resets the peak of the resident memory.
 fn forget_peak(member: &Member) -> Result<(), BoxError> {
-    let pid = member.pid().ok_or("the sender does not run")?;
+    let pid = member.pid()?;
     Ok(std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?)
 }

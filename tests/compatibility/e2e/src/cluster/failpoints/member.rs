@@ -2,15 +2,15 @@
 
 use super::gofail::Failpoints;
 use crate::BoxError;
-use crate::cluster::RECOVERY;
 use crate::cluster::client::MemberClient;
-use crate::cluster::member::{Member, MemberAddress};
+use crate::cluster::connected::ConnectedMember;
+use crate::cluster::{RECOVERY, member};
 use proto::etcdserverpb::HashKvResponse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use testkit::server::tail;
+use std::time::Duration;
+use testkit::cluster::Address;
 use tokio::task::JoinSet;
 
 /// The exit code after a panic, as for a Go program.
@@ -21,64 +21,34 @@ const CALL: Duration = Duration::from_secs(5);
 /// Acknowledged writes: key to revision.
 pub type Acknowledged = BTreeMap<String, i64>;
 
-/// A member and its clients.
-pub struct FailpointMember {
-    pub member: Member,
-    pub client: MemberClient,
-    pub points: Failpoints,
-}
-
-impl FailpointMember {
+impl ConnectedMember {
     /// The client port is `port`; the next two are those for peers and for failpoints.
-    pub fn new(name: &str, binary: &Path, folder: &Path, port: u16) -> Result<FailpointMember, BoxError> {
-        let address = MemberAddress::loopback(port);
-        let client = MemberClient::new(&address.client_url(), CALL)?;
-        let folder = folder.join(name);
-        std::fs::create_dir_all(&folder)?;
-        let points = Failpoints::at(port + 2);
-        let mut member = Member::new(name, binary, address, folder.join("data"));
-        member.env = vec![("GOFAIL_HTTP".to_owned(), points.address.clone())];
+    pub fn with_failpoints(name: &str, binary: &Path, folder: &Path, port: u16) -> Result<ConnectedMember, BoxError> {
+        let member = member::new(name, binary, Address::loopback(port), folder)?;
         // Small numbers, so that snapshots are frequent.
-        let flags = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
-        member.extra = flags.map(str::to_owned).to_vec();
-        Ok(FailpointMember { member, client, points })
+        let member = member.with(["--snapshot-count", "50", "--snapshot-catchup-entries", "5"]);
+        let mut member = ConnectedMember::new(member, CALL)?;
+        member.process.env = vec![("GOFAIL_HTTP".to_owned(), member.points().address)];
+        Ok(member)
+    }
+
+    pub fn points(&self) -> Failpoints {
+        Failpoints::at(self.process.listen.client_port + 2)
     }
 
     /// Starts the member with failpoints set.
     pub fn start_with(&mut self, points: &str) -> Result<(), BoxError> {
-        self.member.env.push(("GOFAIL_FAILPOINTS".to_owned(), points.to_owned()));
-        let started = self.member.start();
-        self.member.env.pop();
-        started
-    }
-
-    /// Waits until the member responds to a linearizable read.
-    pub async fn ready(&mut self) -> Result<(), BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        while let Err(status) = self.client.get("probe", false).await {
-            let ended = self.member.ended()?;
-            if ended.is_some() || Instant::now() > deadline {
-                let text = tail(&self.member.log());
-                return Err(format!("{} does not serve ({status}, {ended:?}):\n{text}", self.member.name).into());
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
+        self.process.env.push(("GOFAIL_FAILPOINTS".to_owned(), points.to_owned()));
+        let started = self.process.start();
+        self.process.env.pop();
+        Ok(started?)
     }
 
     /// Waits until the member exits because of a panic at this failpoint, and checks its log and database.
     pub async fn crashed(&mut self, name: &str) -> Result<(), BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        let status = loop {
-            if let Some(status) = self.member.ended()? {
-                break status;
-            }
-            if Instant::now() > deadline {
-                return Err(format!("{name} was not reached").into());
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        };
-        let text = tail(&self.member.log());
+        let ended = member::wait_for_end(&mut self.process, RECOVERY).await?;
+        let status = ended.ok_or_else(|| format!("{name} was not reached"))?;
+        let text = self.process.tail();
         if status.code() != Some(PANICKED) || !text.contains(&format!("failpoint panic: {name}")) {
             return Err(format!("after a panic at {name} the process ended with {status}:\n{text}").into());
         }
@@ -87,7 +57,7 @@ impl FailpointMember {
 
     /// Checks that the database file is valid after the crash.
     fn whole_file(&self, name: &str) -> Result<(), BoxError> {
-        let path = self.member.data.join("member/snap/db");
+        let path = self.process.data.join("member/snap/db");
         if !path.exists() {
             return Ok(());
         }

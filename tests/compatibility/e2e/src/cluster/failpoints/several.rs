@@ -2,19 +2,21 @@
 //! and received snapshots.
 
 use super::Options;
-use super::member::{Acknowledged, FailpointMember, Writers};
+use super::member::{Acknowledged, Writers};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
-use crate::cluster::{RECOVERY, hashes};
+use crate::cluster::connected::{self, ConnectedMember};
+use crate::cluster::{RECOVERY, member};
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MemberAddResponse};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::cluster::Cluster;
 use tokio::task::JoinSet;
 use tonic::Status;
 
 const SIZE: usize = 3;
-/// The number of writes after which a stopped member needs a snapshot, with the options of [`FailpointMember::new`].
+/// The number of writes after which a stopped member needs a snapshot, with the flags of a member with failpoints.
 const BEHIND: usize = 300;
 /// The number of concurrent writes.
 const AT_ONCE: usize = 20;
@@ -32,7 +34,7 @@ const RECEIVING: [&str; 6] = [
 ];
 
 struct FailpointCluster {
-    members: Vec<FailpointMember>,
+    members: Cluster<ConnectedMember>,
     acknowledged: Acknowledged,
     rounds: usize,
 }
@@ -69,8 +71,8 @@ pub async fn run(options: &Options, folder: &Path) -> Result<Vec<&'static str>, 
         cluster.leader_moves_while_a_lease_is_looked_up("beforeLookupWhenLeaseTimeToLive").await?;
         cluster.leader_moves_while_a_lease_is_looked_up("beforeLookupWhenForwardLeaseTimeToLive").await?;
     }
-    for member in &mut cluster.members {
-        member.member.stop().await?;
+    for process in cluster.members.members_mut() {
+        member::stop(process).await?;
     }
     Ok(passed)
 }
@@ -80,14 +82,10 @@ impl FailpointCluster {
         let mut members = Vec::new();
         for index in 0..SIZE {
             let port = options.port + 10 + 3 * index as u16;
-            members.push(FailpointMember::new(&format!("m{index}"), &options.binary, folder, port)?);
+            members.push(ConnectedMember::with_failpoints(&format!("m{index}"), &options.binary, folder, port)?);
         }
-        let url = |s: &FailpointMember| format!("{}={}", s.member.name, s.member.address.peer_url());
-        let initial = members.iter().map(url).collect::<Vec<_>>().join(",");
-        for member in &mut members {
-            member.member.initial.0.clone_from(&initial);
-            member.member.start()?;
-        }
+        let mut members = Cluster::new(members);
+        members.start_all()?;
         let mut cluster = FailpointCluster { members, acknowledged: Acknowledged::new(), rounds: 0 };
         cluster.agree().await?;
         Ok(cluster)
@@ -96,13 +94,11 @@ impl FailpointCluster {
     /// Waits until all members respond, then checks that each has all acknowledged writes and that their hashes are
     /// equal.
     async fn agree(&mut self) -> Result<(), BoxError> {
-        for member in &mut self.members {
-            member.ready().await?;
-        }
-        for member in &self.members {
+        connected::ready(&mut self.members).await?;
+        for member in self.members.values() {
             member.holds(&self.acknowledged).await?;
         }
-        hashes::compare(&self.members.iter().map(|member| &member.client).collect::<Vec<_>>()).await.map(drop)
+        connected::same_hashes(&self.members).await.map(drop)
     }
 
     /// The member that all members report as leader.
@@ -110,8 +106,8 @@ impl FailpointCluster {
         let deadline = Instant::now() + RECOVERY;
         loop {
             let mut reported = Vec::new();
-            for member in &self.members {
-                let status = member.client.status().await.ok();
+            for member in self.members.values() {
+                let status = member.status().await;
                 reported
                     .extend(status.map(|status| (status.header.map_or(0, |header| header.member_id), status.leader)));
             }
@@ -131,10 +127,6 @@ impl FailpointCluster {
         Ok((self.leader().await? + 1) % SIZE)
     }
 
-    async fn id(&self, index: usize) -> Result<u64, BoxError> {
-        Ok(self.members[index].client.status().await?.header.map_or(0, |header| header.member_id))
-    }
-
     /// A prefix for the keys of a round.
     fn round(&mut self, name: &str) -> String {
         self.rounds += 1;
@@ -145,10 +137,10 @@ impl FailpointCluster {
         let index = if at_leader { self.leader().await? } else { self.follower().await? };
         let prefix = self.round(name);
         let writers = Writers::start(&self.members[index].client, &prefix);
-        self.members[index].points.set(name, "panic").await?;
+        self.members[index].points().set(name, "panic").await?;
         self.members[index].crashed(name).await?;
         self.acknowledged.extend(writers.finish().await?);
-        self.members[index].member.start()?;
+        self.members[index].process.start()?;
         self.agree().await
     }
 
@@ -157,10 +149,10 @@ impl FailpointCluster {
     async fn panic_at_conf_change(&mut self) -> Result<(), BoxError> {
         let name = "beforeApplyOneConfChange";
         let (leader, index) = (self.leader().await?, self.follower().await?);
-        self.members[index].points.set(name, "panic").await?;
+        self.members[index].points().set(name, "panic").await?;
         let added = self.add_learner(leader).await?;
         self.members[index].crashed(name).await?;
-        self.members[index].member.start()?;
+        self.members[index].process.start()?;
         self.agree().await?;
         let known = self.members[index].client.members().await?.members.len();
         if known != SIZE + 1 {
@@ -189,12 +181,12 @@ impl FailpointCluster {
         let name = "beforeLookupWhenForwardLeaseTimeToLive";
         let (leader, follower) = (self.leader().await?, self.follower().await?);
         let lease = self.members[leader].client.grant(LEASE_SECS).await?.id;
-        self.members[leader].points.set(name, "panic").await?;
+        self.members[leader].points().set(name, "panic").await?;
         let asking = tokio::spawn(time_to_live(self.members[follower].client.clone(), lease));
         self.members[leader].crashed(name).await?;
         // The follower repeats its request until a leader responds.
         expect_lease(name, asking.await?)?;
-        self.members[leader].member.start()?;
+        self.members[leader].process.start()?;
         self.agree().await
     }
 
@@ -202,8 +194,8 @@ impl FailpointCluster {
     async fn panic_while_receiving(&mut self, name: &str) -> Result<(), BoxError> {
         // A leader that has just sent a snapshot keeps far more entries, so another member takes over.
         let (index, leader) = (self.leader().await?, self.follower().await?);
-        self.members[index].client.move_leader(self.id(leader).await?).await?;
-        self.members[index].member.kill()?;
+        self.members[index].client.move_leader(self.members[leader].id().await?).await?;
+        self.members[index].process.kill()?;
         let prefix = self.round(name);
         let mut writes = JoinSet::new();
         for count in 0..BEHIND {
@@ -216,14 +208,14 @@ impl FailpointCluster {
         }
         self.members[index].start_with(&format!("{name}=panic"))?;
         self.members[index].crashed(name).await?;
-        self.members[index].member.start()?;
+        self.members[index].process.start()?;
         self.agree().await
     }
 
     /// The leader's disk hangs. Another member becomes leader meanwhile, and no acknowledged write is lost.
     async fn hung_disk(&mut self) -> Result<(), BoxError> {
         let old = self.leader().await?;
-        self.members[old].points.set("raftBeforeSave", "sleep(\"8s\")").await?;
+        self.members[old].points().set("raftBeforeSave", "sleep(\"8s\")").await?;
         let prefix = self.round("hung");
         let other = (old + 1) % SIZE;
         let deadline = Instant::now() + RECOVERY;
@@ -236,19 +228,19 @@ impl FailpointCluster {
             }
             count += 1;
             let status = client.status().await?;
-            if status.leader != 0 && status.leader != self.id(old).await? {
+            if status.leader != 0 && status.leader != self.members[old].id().await? {
                 break;
             }
             if Instant::now() > deadline {
                 return Err("the member with the hanging disk is still leader".into());
             }
         }
-        if self.members[old].points.count("raftBeforeSave").await? != 1 {
+        if self.members[old].points().count("raftBeforeSave").await? != 1 {
             return Err("the leadership moved only after the disk had recovered".into());
         }
         let answer = self.members[other].client.put(&format!("{prefix}/after"), "x").await?;
         self.acknowledged.insert(format!("{prefix}/after"), answer.header.map_or(0, |header| header.revision));
-        self.members[old].points.unset("raftBeforeSave").await?;
+        self.members[old].points().unset("raftBeforeSave").await?;
         self.agree().await?;
         println!("failpoints: the leadership moves if the leader's disk hangs, no acknowledged write lost");
         Ok(())
@@ -259,15 +251,15 @@ impl FailpointCluster {
         let (leader, follower) = (self.leader().await?, self.follower().await?);
         let asked = if name.contains("Forward") { follower } else { leader };
         let lease = self.members[leader].client.grant(LEASE_SECS).await?.id;
-        self.members[leader].points.set(name, "1*sleep(\"2s\")").await?;
+        self.members[leader].points().set(name, "1*sleep(\"2s\")").await?;
         let asking = tokio::spawn(time_to_live(self.members[asked].client.clone(), lease));
-        while self.members[leader].points.count(name).await? == 0 {
+        while self.members[leader].points().count(name).await? == 0 {
             tokio::time::sleep(PAUSE).await;
         }
-        let target = self.id(follower).await?;
+        let target = self.members[follower].id().await?;
         self.members[leader].client.move_leader(target).await?;
         expect_lease(name, asking.await?)?;
-        self.members[leader].points.unset(name).await?;
+        self.members[leader].points().unset(name).await?;
         println!("failpoints: the leader changed during {name}, the response came from the new one");
         self.agree().await
     }

@@ -1,9 +1,11 @@
 //! The failpoints that a cluster of one member reaches.
 
 use super::Options;
-use super::member::{Acknowledged, FailpointMember, Writers};
+use super::member::{Acknowledged, Writers};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
+use crate::cluster::connected::ConnectedMember;
+use crate::cluster::member::stop;
 use client::concurrency::prefix_end;
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -55,11 +57,11 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Returns the failpoints at which the member panicked.
 pub async fn run(options: &Options, folder: &Path) -> Result<Vec<&'static str>, BoxError> {
-    let mut member = FailpointMember::new("alone", &options.binary, folder, options.port)?;
+    let mut member = ConnectedMember::with_failpoints("alone", &options.binary, folder, options.port)?;
     let mut passed = from_the_start(options, &mut member).await?;
-    member.member.start()?;
+    member.process.start()?;
     member.ready().await?;
-    let (status, list) = member.points.call("GET", "/", "").await?;
+    let (status, list) = member.points().call("GET", "/", "").await?;
     let names: Vec<&str> = list.lines().filter_map(|line| line.strip_suffix('=')).collect();
     if status != 200 || names != failpoint::NAMES {
         return Err(format!("the list of failpoints: {status} {list}").into());
@@ -78,26 +80,26 @@ pub async fn run(options: &Options, folder: &Path) -> Result<Vec<&'static str>, 
         late_watch(&member).await?;
         failed_save(&mut member, &mut acknowledged).await?;
     }
-    member.member.stop().await?;
+    stop(&mut member.process).await?;
     Ok(passed)
 }
 
 /// A failpoint in the environment is reached during a start, or just after it. The next start must recover.
-async fn from_the_start(options: &Options, member: &mut FailpointMember) -> Result<Vec<&'static str>, BoxError> {
+async fn from_the_start(options: &Options, member: &mut ConnectedMember) -> Result<Vec<&'static str>, BoxError> {
     let names =
         Vec::from_iter(["beforeApplyOneConfChange", "betweenScrubs"].into_iter().filter(|name| options.wants(name)));
     for name in &names {
         member.start_with(&format!("{name}=panic"))?;
         member.crashed(name).await?;
-        member.member.start()?;
+        member.process.start()?;
         member.ready().await?;
-        member.member.kill()?;
+        member.process.kill()?;
     }
     Ok(names)
 }
 
 async fn panic_at(
-    member: &mut FailpointMember,
+    member: &mut ConnectedMember,
     name: &'static str,
     trigger: Trigger,
     acknowledged: &mut Acknowledged,
@@ -107,7 +109,7 @@ async fn panic_at(
     let header = member.client.put(&key, "x").await?.header.ok_or("a response has no header")?;
     acknowledged.insert(key, header.revision);
     let (before, revision) = member.hash(0).await?;
-    member.points.set(name, "panic").await?;
+    member.points().set(name, "panic").await?;
     let writers = Writers::start(&member.client, name);
     let triggering = tokio::spawn(keep_triggering(member.client.clone(), trigger));
     let crashed = member.crashed(name).await;
@@ -115,7 +117,7 @@ async fn panic_at(
     crashed?;
     let written = writers.finish().await?;
     acknowledged.extend(written);
-    member.member.start()?;
+    member.process.start()?;
     member.ready().await?;
     member.holds(acknowledged).await?;
     match member.hash(revision).await {
@@ -186,7 +188,7 @@ async fn watch(
 
 /// If the responses of a watch are delayed, other calls are served, also on the same connection. Then all events arrive
 /// once and in order.
-async fn late_watch(member: &FailpointMember) -> Result<(), BoxError> {
+async fn late_watch(member: &ConnectedMember) -> Result<(), BoxError> {
     const EVENTS: usize = 20;
     let name = "beforeSendWatchResponse";
     let mut answers = watch(&member.client, "late/").await?;
@@ -194,7 +196,7 @@ async fn late_watch(member: &FailpointMember) -> Result<(), BoxError> {
     if !created {
         return Err("the watch was not created".into());
     }
-    member.points.set(name, "2*sleep(\"1s\")->print").await?;
+    member.points().set(name, "2*sleep(\"1s\")->print").await?;
     let mut wanted = Vec::new();
     for count in 0..EVENTS {
         let answer = member.client.put(&format!("late/{count}"), "x").await?;
@@ -208,23 +210,23 @@ async fn late_watch(member: &FailpointMember) -> Result<(), BoxError> {
     if seen != wanted {
         return Err(format!("expected events at {wanted:?}, received {seen:?}").into());
     }
-    let count = member.points.count(name).await?;
+    let count = member.points().count(name).await?;
     if count < 2 {
         return Err(format!("{name} was reached {count} times").into());
     }
-    member.points.unset(name).await?;
+    member.points().unset(name).await?;
     println!("failpoints: {EVENTS} delayed events arrived once and in order");
     Ok(())
 }
 
 /// If the log cannot be written, the member stops and loses no acknowledged write.
-async fn failed_save(member: &mut FailpointMember, acknowledged: &mut Acknowledged) -> Result<(), BoxError> {
+async fn failed_save(member: &mut ConnectedMember, acknowledged: &mut Acknowledged) -> Result<(), BoxError> {
     let writers = Writers::start(&member.client, "failed-save");
     tokio::time::sleep(PAUSE).await;
-    member.points.set("raftBeforeSave", "return(\"no device\")").await?;
+    member.points().set("raftBeforeSave", "return(\"no device\")").await?;
     acknowledged.extend(writers.finish().await?);
     let status = loop {
-        if let Some(status) = member.member.ended()? {
+        if let Some(status) = member.process.ended()? {
             break status;
         }
         tokio::time::sleep(PAUSE).await;
@@ -232,7 +234,7 @@ async fn failed_save(member: &mut FailpointMember, acknowledged: &mut Acknowledg
     if status.code() != Some(1) {
         return Err(format!("after a failed write the process ended with {status}").into());
     }
-    member.member.start()?;
+    member.process.start()?;
     member.ready().await?;
     member.holds(acknowledged).await?;
     println!("failpoints: a failed write stops the member, no acknowledged write lost");

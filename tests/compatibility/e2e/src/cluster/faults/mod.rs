@@ -12,10 +12,11 @@ use self::isolated::{IsolatedCluster, MemberDisk};
 use self::net::Loss;
 use super::client::MemberClient;
 use super::load::{Burst, Shared, burst};
+use super::{connected, member};
 use crate::BoxError;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The number of entries after which a member needs a snapshot: etcd keeps 5000 after its newest snapshot.
 const MANY: Burst = Burst { writes: 6500, bytes: 0, keys: None };
@@ -112,17 +113,17 @@ pub async fn inflict(
     random: &mut StdRng,
     shared: &Shared,
 ) -> Result<(), BoxError> {
-    let leader = cluster.leader().await?;
+    let leader = connected::leader(&cluster.members).await?;
     let size = cluster.size();
     let other = (leader + random.random_range(1..size)) % size;
     let any = random.random_range(0..size);
     let minority = size - cluster.quorum();
     match fault {
-        Fault::KillOne => cluster.members[any].kill(),
-        Fault::KillLeader => cluster.members[leader].kill(),
-        Fault::KillAll => cluster.members.iter_mut().try_for_each(super::member::Member::kill),
-        Fault::PauseOne => cluster.members[any].pause(),
-        Fault::PauseLeader => cluster.members[leader].pause(),
+        Fault::KillOne => Ok(cluster.members[any].process.kill()?),
+        Fault::KillLeader => Ok(cluster.members[leader].process.kill()?),
+        Fault::KillAll => Ok(cluster.members.kill_all()?),
+        Fault::PauseOne => Ok(cluster.members[any].process.pause()?),
+        Fault::PauseLeader => Ok(cluster.members[leader].process.pause()?),
         Fault::PartitionFollowers => split(cluster, leader + 1, minority),
         Fault::PartitionLeader => split(cluster, leader, minority),
         Fault::PartitionAll => {
@@ -154,7 +155,7 @@ pub async fn inflict(
         Fault::DelayOne => delay_to(cluster, any, Duration::from_millis(random.random_range(50..400))),
         Fault::MoveLeader => move_leader(cluster, leader, other).await,
         Fault::FallBehind => {
-            cluster.members[other].kill()?;
+            cluster.members[other].process.kill()?;
             let rest = (0..size).filter(|member| *member != other);
             let members: Vec<MemberClient> = rest.map(|member| cluster.client(member).clone()).collect();
             burst(members, shared, MANY).await
@@ -185,8 +186,7 @@ pub async fn heal(cluster: &mut IsolatedCluster) -> Result<(), BoxError> {
     }
     // A member whose disk was full may be about to exit.
     tokio::time::sleep(Duration::from_millis(300)).await;
-    cluster.start_all()?;
-    cluster.ready().await
+    connected::start(&mut cluster.members).await
 }
 
 fn split(cluster: &mut IsolatedCluster, first: usize, count: usize) -> Result<(), BoxError> {
@@ -205,7 +205,7 @@ fn delay_to(cluster: &mut IsolatedCluster, member: usize, delay: Duration) -> Re
 
 /// A transfer may fail if the target lags. Then the leader stays the same.
 async fn move_leader(cluster: &IsolatedCluster, leader: usize, target: usize) -> Result<(), BoxError> {
-    let id = cluster.client(target).status().await?.header.map_or(0, |header| header.member_id);
+    let id = cluster.members[target].id().await?;
     if let Err(status) = cluster.client(leader).limited(Duration::from_secs(8)).move_leader(id).await {
         println!("    the leadership did not move: {}", status.message());
     }
@@ -228,8 +228,8 @@ async fn fill_disk(cluster: &mut IsolatedCluster, member: usize, shared: &Shared
     let rest = (0..cluster.size()).filter(|other| *other != member);
     let members: Vec<MemberClient> = rest.map(|member| cluster.client(member).clone()).collect();
     burst(members, shared, MUCH).await?;
-    let state = if cluster.members[member].running()? { "goes on" } else { "has ended" };
-    println!("    {} {state} on a full disk", cluster.members[member].name);
+    let state = if cluster.members[member].process.is_running()? { "goes on" } else { "has ended" };
+    println!("    {} {state} on a full disk", cluster.members[member].process.name);
     Ok(())
 }
 
@@ -241,12 +241,9 @@ fn slow(cluster: &mut IsolatedCluster, member: usize, millis: u64) -> Result<(),
 /// A member must exit if a sync fails, since data that it acknowledged may be missing.
 async fn fail_syncs(cluster: &mut IsolatedCluster, member: usize) -> Result<(), BoxError> {
     test_disk(&mut cluster.disks[member])?.fail_syncs();
-    let deadline = Instant::now() + END;
-    while cluster.members[member].running()? {
-        if Instant::now() > deadline {
-            return Err(format!("{} continues after a failed sync", cluster.members[member].name).into());
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    let process = &mut cluster.members[member].process;
+    if member::wait_for_end(process, END).await?.is_none() {
+        return Err(format!("{} continues after a failed sync", process.name).into());
     }
     // The disk recovers as it would after a power failure.
     cut_power(cluster, &[member])
@@ -258,7 +255,7 @@ fn cut_power(cluster: &mut IsolatedCluster, members: &[usize]) -> Result<(), Box
         test_disk(&mut cluster.disks[*member])?.darken();
     }
     for member in members {
-        cluster.members[*member].kill()?;
+        cluster.members[*member].process.kill()?;
     }
     for member in members {
         test_disk(&mut cluster.disks[*member])?.cut_power()?;

@@ -6,7 +6,7 @@ use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::faults::{self, Fault};
 use crate::cluster::load::{self, Shared, Tasks, watcher};
-use crate::cluster::{RECOVERY, keep_logs};
+use crate::cluster::{RECOVERY, connected, keep_logs, member};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -65,12 +65,12 @@ pub async fn run(phase: &Phase) -> Result<usize, BoxError> {
                 history.revisions(),
                 history.events,
                 history.reconnects,
-                cluster.members.iter().map(|m| m.peak_kib().unwrap_or(0) / 1024).collect::<Vec<_>>(),
+                Vec::from_iter(cluster.members.members().map(|m| member::memory_kib(m, "VmHWM:").unwrap_or(0) / 1024)),
             );
         }
         Err(failure) => history.violation(format!("{}: {failure}", phase.name)),
     }
-    cluster.panics().into_iter().for_each(|panic| history.violation(panic));
+    cluster.members.panics().into_iter().for_each(|panic| history.violation(panic));
     if history.violated > 0 {
         keep_logs(scratch.path());
     }
@@ -132,7 +132,8 @@ async fn harm(
             return Err("the member that fell behind received no snapshot".into());
         }
         compact(cluster, shared).await?;
-        let revision = cluster.same_hashes().await.map_err(|failure| format!("after {fault:?}: {failure}"))?;
+        let revision =
+            connected::same_hashes(&cluster.members).await.map_err(|failure| format!("after {fault:?}: {failure}"))?;
         println!(
             "    {:>4.0} s {fault:?}: recovered after {:.1} s, {} responses meanwhile, term {new_term}, hashes equal at revision {revision}",
             shared.started.elapsed().as_secs_f64(),
@@ -157,14 +158,16 @@ async fn election_after(cluster: &IsolatedCluster, term: u64) -> Result<(), BoxE
 }
 
 async fn newest_term(cluster: &IsolatedCluster) -> Result<u64, BoxError> {
-    let terms = cluster.statuses().await.into_iter().flatten().map(|status| status.raft_term);
-    terms.max().ok_or_else(|| "no member reports its term".into())
+    let mut terms = Vec::new();
+    for member in cluster.members.values() {
+        terms.extend(member.status().await.map(|status| status.raft_term));
+    }
+    terms.into_iter().max().ok_or_else(|| "no member reports its term".into())
 }
 
 /// The number of snapshots that the members have received, according to their logs.
 fn received_snapshots(cluster: &IsolatedCluster) -> usize {
-    let logs = cluster.members.iter().filter_map(|member| std::fs::read(member.log()).ok());
-    logs.map(|log| String::from_utf8_lossy(&log).matches("received and saved database snapshot").count()).sum()
+    cluster.members.members().map(|member| member.log().matches("received and saved database snapshot").count()).sum()
 }
 
 /// Compacts old revisions, so that full disks get free space and hashes cover a new range.
@@ -183,7 +186,7 @@ async fn compact(cluster: &IsolatedCluster, shared: &Shared) -> Result<(), BoxEr
 /// Stops the load and waits until the watchers have received all events.
 async fn settle(cluster: &IsolatedCluster, shared: &Shared, tasks: &mut Tasks) -> Result<(), BoxError> {
     tasks.end(shared, END).await?;
-    cluster.same_hashes().await?;
+    connected::same_hashes(&cluster.members).await?;
     // The members must have equal contents, which include all acknowledged writes.
     let mut contents = Vec::new();
     for member in 0..cluster.size() {

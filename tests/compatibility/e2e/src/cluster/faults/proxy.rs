@@ -3,7 +3,7 @@
 //! input.
 
 use crate::BoxError;
-use crate::cluster::member::MemberAddress;
+use crate::cluster::member::ENDS_WITH_TEST;
 use nonpoison::Mutex;
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::cluster::Member;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -29,12 +30,15 @@ pub struct Proxy(Child);
 
 impl Proxy {
     /// Starts the current program again as `PROGRAM SUBCOMMAND LISTEN TARGET`. It must call [`serve`].
-    pub fn start(address: &MemberAddress) -> Result<Proxy, BoxError> {
-        let program = std::env::current_exe()?;
-        let (listen, target) = (address.advertised_port, address.peer_port);
-        let child = address
-            .command(&program)
-            .args([SUBCOMMAND, &format!("{}:{listen}", address.host), &format!("{}:{target}", address.host)])
+    ///
+    /// `enter` is the command that runs the rest of its arguments in the member's namespace.
+    pub fn start(enter: &[String], member: &Member) -> Result<Proxy, BoxError> {
+        let [listen, target] = [&member.advertised, &member.listen].map(|at| format!("{}:{}", at.host, at.peer_port));
+        let child = testkit::process::command(&enter[0])
+            .args(&enter[1..])
+            .args(ENDS_WITH_TEST)
+            .arg(std::env::current_exe()?)
+            .args([SUBCOMMAND, &listen, &target])
             .stdin(Stdio::piped())
             .spawn()?;
         Ok(Proxy(child))

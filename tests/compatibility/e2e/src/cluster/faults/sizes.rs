@@ -4,7 +4,7 @@
 use super::isolated::{ClusterOptions, DiskKind, IsolatedCluster};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
-use crate::cluster::{hashes, keep_logs};
+use crate::cluster::{connected, hashes, keep_logs};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
@@ -44,7 +44,7 @@ pub async fn survives(binary: &Path, size: usize) -> Result<(), BoxError> {
 }
 
 fn no_panics(cluster: &IsolatedCluster) -> Result<(), BoxError> {
-    let panics = cluster.panics();
+    let panics = cluster.members.panics();
     if panics.is_empty() { Ok(()) } else { Err(panics.join(", ").into()) }
 }
 
@@ -53,11 +53,11 @@ async fn lose_and_return(cluster: &mut IsolatedCluster) -> Result<(), BoxError> 
     for member in 0..size {
         cluster.client(member).put(&format!("before/{member}"), "x").await?;
     }
-    cluster.same_hashes().await?;
-    let leader = cluster.leader().await?;
+    connected::same_hashes(&cluster.members).await?;
+    let leader = connected::leader(&cluster.members).await?;
     let lost: Vec<usize> = (0..(size - cluster.quorum()).max(1)).map(|offset| (leader + offset) % size).collect();
     for member in &lost {
-        cluster.members[*member].kill()?;
+        cluster.members[*member].process.kill()?;
     }
     let left: Vec<usize> = (0..size).filter(|member| !lost.contains(member)).collect();
     if left.len() >= cluster.quorum() {
@@ -71,9 +71,8 @@ async fn lose_and_return(cluster: &mut IsolatedCluster) -> Result<(), BoxError> 
             refuses(cluster.client(*member)).await?;
         }
     }
-    cluster.start_all()?;
-    cluster.ready().await?;
-    cluster.same_hashes().await?;
+    connected::start(&mut cluster.members).await?;
+    connected::same_hashes(&cluster.members).await?;
     for member in 0..size {
         let seen = cluster.client(member).all().await?.kvs.len();
         let written = size + if left.len() >= cluster.quorum() { left.len() } else { 0 };
@@ -83,7 +82,7 @@ async fn lose_and_return(cluster: &mut IsolatedCluster) -> Result<(), BoxError> 
         }
         cluster.client(member).put(&format!("after/{member}"), "x").await?;
     }
-    cluster.same_hashes().await?;
+    connected::same_hashes(&cluster.members).await?;
     Ok(())
 }
 
@@ -139,8 +138,8 @@ pub async fn split_of_four(binary: &Path) -> Result<(), BoxError> {
 
 async fn split_and_heal(cluster: &mut IsolatedCluster) -> Result<(), BoxError> {
     cluster.client(0).put("before/0", "x").await?;
-    cluster.same_hashes().await?;
-    let leader = cluster.leader().await?;
+    connected::same_hashes(&cluster.members).await?;
+    let leader = connected::leader(&cluster.members).await?;
     cluster.network.split(&[leader, (leader + 1) % 4]);
     cluster.network.apply()?;
     // Until the leader's election timeout has passed, it neither completes nor refuses a write.
@@ -152,10 +151,10 @@ async fn split_and_heal(cluster: &mut IsolatedCluster) -> Result<(), BoxError> {
     );
     a.and(b).and(c).and(d)?;
     cluster.network.heal()?;
-    cluster.ready().await?;
+    connected::ready(&mut cluster.members).await?;
     for member in 0..4 {
         written(cluster.client(member), &format!("after/{member}")).await?;
     }
-    cluster.same_hashes().await?;
+    connected::same_hashes(&cluster.members).await?;
     Ok(())
 }

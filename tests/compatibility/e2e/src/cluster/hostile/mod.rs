@@ -5,7 +5,8 @@ mod cases;
 pub(super) mod http;
 mod impostor;
 
-use super::loopback::{LoopbackCluster, SIZE};
+use super::connected::{self, ConnectedMember};
+use super::member;
 use crate::BoxError;
 use crate::cluster::{RECOVERY, keep_logs};
 use crate::workload;
@@ -15,8 +16,10 @@ use impostor::Impostor;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
-use testkit::server::tail;
+use testkit::cluster::Cluster;
 
+/// The number of members.
+const SIZE: usize = 3;
 const CALL: Duration = Duration::from_secs(5);
 /// The timeout of a response. After some errors, the server closes the connection only after 5 s.
 const TIMEOUT: Duration = Duration::from_millis(700);
@@ -35,7 +38,7 @@ struct Contents {
 }
 
 struct TestCluster {
-    cluster: LoopbackCluster,
+    cluster: Cluster<ConnectedMember>,
     port: u16,
     scratch: TempDir,
     cluster_id: u64,
@@ -56,13 +59,19 @@ pub async fn run(name: &str, binary: &Path, poisoned: bool, rounds: u32, port: u
 impl TestCluster {
     async fn form(name: &str, binary: &Path, port: u16) -> Result<TestCluster, BoxError> {
         let scratch = TempDir::new(&format!("hostile-peer-{name}"));
-        let cluster = LoopbackCluster::form(binary, scratch.path(), port, CALL).await?;
+        let mut members = Vec::new();
+        for index in 0..SIZE {
+            let member = member::new(&format!("m{index}"), binary, member::address(port, index), scratch.path())?;
+            members.push(ConnectedMember::new(member, CALL)?);
+        }
+        let mut cluster = Cluster::new(members);
+        connected::start(&mut cluster).await?;
         let mut target = TestCluster { cluster, port, scratch, cluster_id: 0, removed: 0 };
-        workload::run(&target.cluster.clients[0].channel(), 3, 300).await?;
-        let header = target.cluster.clients[0].status().await?.header.unwrap_or_default();
+        workload::run(&target.cluster[0].client.channel(), 3, 300).await?;
+        let header = target.cluster[0].client.status().await?.header.unwrap_or_default();
         target.cluster_id = header.cluster_id;
         target.removed = target.add_learner(port + 2 * SIZE as u16 + 1).await?;
-        target.cluster.clients[0].member_remove(target.removed).await?;
+        target.cluster[0].client.member_remove(target.removed).await?;
         Ok(target)
     }
 
@@ -70,7 +79,7 @@ impl TestCluster {
     async fn add_learner(&self, port: u16) -> Result<u64, BoxError> {
         let deadline = Instant::now() + RECOVERY;
         loop {
-            match self.cluster.clients[0].member_add(&format!("http://127.0.0.1:{port}"), true).await {
+            match self.cluster[0].client.member_add(&format!("http://127.0.0.1:{port}"), true).await {
                 Ok(added) => return Ok(added.member.map_or(0, |member| member.id)),
                 Err(status) if Instant::now() > deadline => return Err(status.message().to_owned().into()),
                 Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
@@ -79,19 +88,19 @@ impl TestCluster {
     }
 
     async fn contents(&self) -> Result<Contents, BoxError> {
-        let revision = self.cluster.same_hashes().await?;
-        let hash = self.cluster.clients[0].hash_kv(revision).await?;
-        let listed = self.cluster.clients[0].members().await?.members;
+        let revision = connected::same_hashes(&self.cluster).await?;
+        let hash = self.cluster[0].client.hash_kv(revision).await?;
+        let listed = self.cluster[0].client.members().await?.members;
         let mut members: Vec<_> = listed.into_iter().map(|m| (m.id, m.peer_urls, m.is_learner)).collect();
         members.sort();
         Ok(Contents { revision, hash: (hash.hash, hash.compact_revision), members })
     }
 
     async fn state(&self, index: usize) -> Result<MemberState, BoxError> {
-        let status = self.cluster.clients[index].status().await?;
-        let listed = self.cluster.clients[index].members().await?.members;
+        let status = self.cluster[index].client.status().await?;
+        let listed = self.cluster[index].client.members().await?.members;
         let file = self.scratch.path().join("database");
-        workload::save_snapshot(&self.cluster.clients[index].channel(), &file).await?;
+        workload::save_snapshot(&self.cluster[index].client.channel(), &file).await?;
         let mut database = std::fs::read(&file)?;
         // A snapshot for clients ends with a hash, one for members does not.
         database.truncate(database.len() - database.len() % 512);
@@ -109,11 +118,11 @@ impl TestCluster {
 
     async fn all(&mut self, poisoned: bool, rounds: u32) -> Result<Responses, BoxError> {
         let before = self.contents().await?;
-        let leader = self.cluster.leader().await?;
+        let leader = connected::leader(&self.cluster).await?;
         let mut answers = Vec::new();
         for (role, index) in [("leader", leader), ("follower", (leader + 1) % SIZE)] {
             let state = self.state(index).await?;
-            let address = &self.cluster.members[index].address;
+            let address = &self.cluster[index].process.listen;
             let address = format!("{}:{}", address.host, address.peer_port);
             for case in cases::all(&state, rounds) {
                 if !case.beside && !poisoned {
@@ -143,20 +152,17 @@ impl TestCluster {
     }
 
     async fn alive(&mut self, after: &str) -> Result<(), BoxError> {
-        for member in &mut self.cluster.members {
-            if let Some(status) = member.ended()? {
-                let text = tail(&member.log());
-                return Err(format!("{} ended with {status} after {after}:\n{text}", member.name).into());
-            }
+        for member in self.cluster.members_mut() {
+            member.check_not_ended().map_err(|failure| format!("after {after}: {failure}"))?;
             if member.has_panicked() {
-                return Err(format!("{} panicked after {after}:\n{}", member.name, tail(&member.log())).into());
+                return Err(format!("{} panicked after {after}:\n{}", member.name, member.tail()).into());
             }
         }
         Ok(())
     }
 
     async fn unchanged(&mut self, before: &Contents, after: &str) -> Result<(), BoxError> {
-        self.cluster.ready().await?;
+        connected::ready(&mut self.cluster).await?;
         let now = self.contents().await?;
         if now == *before { Ok(()) } else { Err(format!("after {after}: {now:?} instead of {before:?}").into()) }
     }
@@ -172,18 +178,18 @@ impl TestCluster {
         if impostor.served() < 12 {
             return Err("too few streams were opened to test all kinds of data".into());
         }
-        self.cluster.clients[0].member_remove(id).await?;
+        self.cluster[0].client.member_remove(id).await?;
         Ok(())
     }
 
     /// Writes through each member, and compares the members afterwards.
     async fn goes_on(&mut self) -> Result<(), BoxError> {
         for round in 0..10 {
-            for client in &self.cluster.clients {
-                client.put(&format!("after/{round}"), "x").await?;
+            for member in self.cluster.values() {
+                member.client.put(&format!("after/{round}"), "x").await?;
             }
         }
-        self.cluster.same_hashes().await?;
+        connected::same_hashes(&self.cluster).await?;
         self.alive("the last writes").await
     }
 }

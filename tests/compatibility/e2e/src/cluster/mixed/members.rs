@@ -3,23 +3,19 @@
 use super::{MixedCluster, Program, SNAPSHOT_COUNT};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
-use crate::cluster::member::{Member, MemberAddress};
-use crate::cluster::{RECOVERY, hashes};
-use std::time::{Duration, Instant};
-use testkit::server::tail;
+use crate::cluster::connected::ConnectedMember;
+use crate::cluster::member;
+use testkit::cluster::Address;
 
 impl MixedCluster {
-    pub(super) fn address(&self, index: usize) -> MemberAddress {
-        MemberAddress::loopback(self.port + 2 * index as u16)
+    pub(super) fn address(&self, index: usize) -> Address {
+        member::address(self.port, index)
     }
 
-    pub(super) fn member(&self, index: usize, program: &Program) -> Result<Member, BoxError> {
-        let folder = self.scratch.path().join(format!("p{index}"));
-        std::fs::create_dir_all(&folder)?;
+    pub(super) fn member(&self, index: usize, program: &Program) -> Result<ConnectedMember, BoxError> {
         let name = format!("{}-{index}", program.name);
-        let mut member = Member::new(&name, &program.binary, self.address(index), folder.join("data"));
-        member.extra = MixedCluster::flags(program);
-        Ok(member)
+        let process = member::new(&name, &program.binary, self.address(index), self.scratch.path())?;
+        Ok(ConnectedMember { process: process.with(MixedCluster::flags(program)), client: self.clients[index].clone() })
     }
 
     pub(super) fn flags(program: &Program) -> Vec<String> {
@@ -29,17 +25,7 @@ impl MixedCluster {
 
     /// Waits until a member responds to a linearizable read. Learners refuse it.
     pub(super) async fn ready(&mut self, index: usize) -> Result<(), BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        loop {
-            self.must_run(index)?;
-            match self.clients[index].get("probe", false).await {
-                Ok(_) => break,
-                Err(status) if Instant::now() > deadline => {
-                    return Err(format!("member {index} does not respond: {status}").into());
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+        self.members[index].ready().await?;
         if let Some(clients) = &self.v2_clients {
             clients.open(self.address(index).client_port);
         }
@@ -53,39 +39,10 @@ impl MixedCluster {
         }
     }
 
-    pub(super) fn must_run(&mut self, index: usize) -> Result<(), BoxError> {
-        let member = self.members.get_mut(&index).ok_or("there is no such member")?;
-        match member.ended()? {
-            None => Ok(()),
-            Some(status) => Err(format!("{} ended with {status}:\n{}", member.name, tail(&member.log())).into()),
-        }
-    }
-
     /// Any of the running members.
     pub(super) fn any_member(&self) -> &MemberClient {
         let index = self.members.keys().next_back().copied().unwrap_or_default();
         &self.clients[index]
-    }
-
-    pub(super) async fn leader(&self) -> Result<usize, BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        loop {
-            for index in self.members.keys() {
-                let Ok(status) = self.clients[*index].status().await else { continue };
-                if status.leader != 0 && Some(&status.leader) == self.ids.get(index) {
-                    return Ok(*index);
-                }
-            }
-            if Instant::now() > deadline {
-                return Err("no member leads".into());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    }
-
-    pub(super) async fn hashes(&self) -> Result<i64, BoxError> {
-        let clients: Vec<&MemberClient> = self.members.keys().map(|index| &self.clients[*index]).collect();
-        hashes::compare(&clients).await
     }
 
     /// The index at which the members have equal v2 keys.

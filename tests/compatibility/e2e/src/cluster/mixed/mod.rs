@@ -9,8 +9,9 @@ mod swap;
 mod v2;
 
 use super::client::MemberClient;
+use super::connected::{self, ConnectedMember};
 use super::load::{self, Shared, Tasks, watcher};
-use super::member::{Member, MemberAddress};
+use super::member;
 use crate::BoxError;
 use crate::cluster::{RECOVERY, keep_logs};
 use crate::workload;
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::cluster::Cluster;
 
 /// The number of members while none is being replaced.
 const SIZE: usize = 3;
@@ -78,8 +80,9 @@ impl Scenario {
 
 struct MixedCluster {
     port: u16,
-    members: BTreeMap<usize, Member>,
+    members: Cluster<ConnectedMember>,
     ids: BTreeMap<usize, u64>,
+    /// One for each address, also while no member has it.
     clients: Vec<MemberClient>,
     rest: Duration,
     shared: Shared,
@@ -94,7 +97,7 @@ struct MixedCluster {
 pub async fn run(scenario: &Scenario) -> Result<usize, BoxError> {
     let began = Instant::now();
     println!("{}: {} first", scenario.name, scenario.first.name);
-    let address = |index: usize| MemberAddress::loopback(scenario.port + 2 * index as u16);
+    let address = |index: usize| member::address(scenario.port, index);
     let mut sessions = Sessions::new(scenario.auth_enabled);
     let shared = Shared::default();
     let own = sessions.client();
@@ -102,7 +105,7 @@ pub async fn run(scenario: &Scenario) -> Result<usize, BoxError> {
     let mut mixed = MixedCluster {
         scratch: TempDir::new(&format!("mixed-{}", scenario.name)),
         port: scenario.port,
-        members: BTreeMap::new(),
+        members: Cluster::default(),
         ids: BTreeMap::new(),
         clients: clients.collect::<Result<_, BoxError>>()?,
         rest: scenario.rest,
@@ -117,9 +120,7 @@ pub async fn run(scenario: &Scenario) -> Result<usize, BoxError> {
         Ok(()) => history.judge(),
         Err(failure) => history.violation(format!("{}: {failure}", scenario.name)),
     }
-    for member in mixed.members.values().filter(|member| member.has_panicked()) {
-        history.violation(format!("{} panicked", member.name));
-    }
+    mixed.members.panics().into_iter().for_each(|panic| history.violation(panic));
     if history.violated > 0 {
         keep_logs(mixed.scratch.path());
     }
@@ -168,7 +169,7 @@ impl MixedCluster {
             self.remove_flag(flag, version).await?;
         }
         tasks.end(shared, END).await?;
-        self.hashes().await?;
+        connected::same_hashes(&self.members).await?;
         self.same_trees().await?;
         if let Some(clients) = self.v2_clients.take() {
             let violations = clients.end().await?;
@@ -180,17 +181,11 @@ impl MixedCluster {
     async fn form(&mut self, scenario: &Scenario) -> Result<(), BoxError> {
         let programs = scenario.other_founder.iter().chain(std::iter::repeat(&scenario.first)).take(SIZE);
         let members = programs.enumerate().map(|(index, program)| self.member(index, program));
-        let mut members = members.collect::<Result<Vec<_>, _>>()?;
-        let initial: Vec<String> = members.iter().map(|m| format!("{}={}", m.name, m.address.peer_url())).collect();
-        for member in &mut members {
-            member.initial.0 = initial.join(",");
-            member.start()?;
-        }
-        self.members = members.into_iter().enumerate().collect();
+        self.members = Cluster::new(members.collect::<Result<Vec<_>, _>>()?);
+        self.members.start_all()?;
         for index in 0..SIZE {
             self.ready(index).await?;
-            let header = self.clients[index].status().await?.header;
-            self.ids.insert(index, header.map_or(0, |header| header.member_id));
+            self.ids.insert(index, self.members[index].id().await?);
         }
         Ok(())
     }
@@ -200,7 +195,7 @@ impl MixedCluster {
         let port = self.port;
         let mut all = || {
             let session = self.sessions.client();
-            let url = |index| MemberAddress::loopback(port + 2 * index as u16).client_url();
+            let url = |index| member::address(port, index).client_url();
             let member = |index| Ok(MemberClient::new(&url(index), TIMEOUT)?.of(&session));
             (0..ADDRESSES).map(member).collect::<Result<Vec<_>, BoxError>>()
         };
@@ -219,7 +214,8 @@ impl MixedCluster {
     async fn step(&self, what: &str) -> Result<(), BoxError> {
         tokio::time::sleep(self.rest).await;
         self.shared.served().await.map_err(|failure| format!("after {what}: {failure}"))?;
-        let revision = self.hashes().await.map_err(|failure| format!("after {what}: {failure}"))?;
+        let revision =
+            connected::same_hashes(&self.members).await.map_err(|failure| format!("after {what}: {failure}"))?;
         let index = self.same_trees().await.map_err(|failure| format!("after {what}: {failure}"))?;
         let trees = index.map(|index| format!(", v2 trees at index {index}")).unwrap_or_default();
         println!("    {what}: hashes of {} members equal at revision {revision}{trees}", self.members.len());
@@ -250,10 +246,10 @@ impl MixedCluster {
         let indexes: Vec<usize> = self.members.keys().copied().collect();
         for index in indexes {
             self.announce_stop(index);
-            let member = self.members.get_mut(&index).ok_or("there is no such member")?;
-            member.stop().await?;
-            if let Some(at) = member.extra.iter().position(|word| word == flag) {
-                member.extra.drain(at..=at + 1);
+            let member = &mut self.members[index].process;
+            member::stop(member).await?;
+            if let Some(at) = member.flags.iter().position(|word| word == flag) {
+                member.flags.drain(at..=at + 1);
             }
             member.start()?;
             self.ready(index).await?;

@@ -2,7 +2,7 @@
 
 use super::{MixedCluster, Program, auth, curl, until};
 use crate::BoxError;
-use crate::cluster::RECOVERY;
+use crate::cluster::{RECOVERY, connected, member};
 use std::time::{Duration, Instant};
 
 impl MixedCluster {
@@ -22,16 +22,11 @@ impl MixedCluster {
 
     pub(super) async fn join(&mut self, index: usize, program: &Program) -> Result<(), BoxError> {
         let mut member = self.member(index, program)?;
-        let (url, name) = (member.address.peer_url(), member.name.clone());
+        let url = member.process.peer_url();
         let added = until(|| self.any_member().member_add(&url, true)).await?;
-        let initial = added.members.iter().flat_map(|m| {
-            let name = if m.name.is_empty() { &name } else { &m.name };
-            m.peer_urls.iter().map(move |url| format!("{name}={url}"))
-        });
-        member.initial = (initial.collect::<Vec<_>>().join(","), "existing");
-        let id = added.member.map_or(0, |member| member.id);
+        let id = member::join(&mut member.process, &added);
         self.wait_until_listed(id).await?;
-        member.start()?;
+        member.process.start()?;
         let voters = self.members.keys().next_back().copied().unwrap_or_default();
         self.members.insert(index, member);
         self.ids.insert(index, id);
@@ -39,7 +34,7 @@ impl MixedCluster {
             auth::update_learner(&self.clients[voters], id, &url).await?;
         }
         let promoted = until(|| self.clients[voters].member_promote(id)).await;
-        self.must_run(index)?;
+        self.members[index].process.check_not_ended()?;
         promoted?;
         self.ready(index).await?;
         self.got_snapshot(index)
@@ -73,7 +68,7 @@ impl MixedCluster {
         let deadline = Instant::now() + RECOVERY;
         let id = self.ids.get(&index).copied().unwrap_or_default();
         loop {
-            let leader = self.leader().await?;
+            let leader = connected::leader(&self.members).await?;
             if leader == index {
                 return Ok(());
             }
@@ -92,14 +87,10 @@ impl MixedCluster {
         self.announce_stop(index);
         let id = self.ids.remove(&index).unwrap_or_default();
         // First, since the member that leaves may end before it answers.
-        let mut member = self.members.remove(&index).ok_or("there is no such member")?;
+        let mut member = self.members.remove(&index).ok_or("there is no such member")?.process;
         until(|| self.any_member().member_remove(id)).await?;
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while member.running()? {
-            if Instant::now() > deadline {
-                return Err(format!("{} was removed and is still running", member.name).into());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+        if member::wait_for_end(&mut member, Duration::from_secs(30)).await?.is_none() {
+            return Err(format!("{} was removed and is still running", member.name).into());
         }
         if member.has_panicked() {
             return Err(format!("{} panicked", member.name).into());

@@ -3,23 +3,23 @@
 
 use super::{MixedCluster, Program};
 use crate::BoxError;
+use crate::cluster::{connected, member};
 
 impl MixedCluster {
     /// Starts another program on the directories of all members.
     pub(super) async fn swap(&mut self, program: &Program, users: &str) -> Result<(), BoxError> {
-        let leader = self.leader().await?;
+        let leader = connected::leader(&self.members).await?;
         let mut indexes: Vec<usize> = self.members.keys().copied().collect();
         indexes.sort_by_key(|index| *index == leader);
         for index in indexes {
-            if self.leader().await? == index {
+            if connected::leader(&self.members).await? == index {
                 self.lead_any_but(index).await?;
             }
             self.announce_stop(index);
-            let extra = MixedCluster::flags(program);
-            let member = self.members.get_mut(&index).ok_or("there is no such member")?;
-            member.stop().await?;
+            let member = &mut self.members[index].process;
+            member::stop(member).await?;
             member.binary.clone_from(&program.binary);
-            member.extra = extra;
+            member.flags = MixedCluster::flags(program);
             member.start()?;
             self.ready(index).await?;
             self.same_users(index, users).await?;

@@ -126,10 +126,10 @@ impl RequestGenerator {
         let member = member.expect("invariant: a cluster has voters");
         let name = &member.process.name;
         match self.random.random_range(0..10) {
-            0 => (format!("no user at {name}"), client_of(&member.process.address, None)),
+            0 => (format!("no user at {name}"), client_of(&member.process, None)),
             1 | 2 => {
                 let (user, password) = (self.user(), self.password());
-                let client = client_of(&member.process.address, Some((&user, &password)));
+                let client = client_of(&member.process, Some((&user, &password)));
                 (format!("{user} ({password:?}) at {name}"), client)
             }
             _ => (format!("root at {name}"), member.client.clone()),
@@ -250,7 +250,7 @@ impl RequestGenerator {
 
     async fn checkpoint(&mut self, cluster: &RandomCluster) -> Result<(), BoxError> {
         let remaining = LeaseCheckpoint { id: self.some_lease(), remaining_ttl: self.random.random_range(0..9_000) };
-        let leader = &cluster.members[&cluster.leader().await?];
+        let leader = &cluster.members[cluster.leader().await?];
         let followers = cluster.members.values().filter(|member| !member.is_learner && member.id != leader.id);
         let Some(follower) = followers.map(|member| member.id).choose(&mut self.random) else { return Ok(()) };
         let status = forward::checkpoint(leader, follower, self.random.random(), remaining).await?;

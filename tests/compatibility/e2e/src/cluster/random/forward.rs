@@ -42,7 +42,7 @@ pub async fn checkpoint(
         ("X-Etcd-Cluster-ID", format!("{cluster:x}")),
         ("X-Raft-To", format!("{:x}", leader.id)),
     ];
-    let address = &leader.process.address;
+    let address = &leader.process.listen;
     let bytes = http::request("POST", "/raft", &headers, &proposal.encode_to_vec());
     let address = format!("{}:{}", address.host, address.peer_port);
     Ok(http::exchange(&address, &bytes, false, TIMEOUT).await?.status)

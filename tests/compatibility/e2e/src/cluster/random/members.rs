@@ -2,9 +2,8 @@
 
 use crate::BoxError;
 use crate::auth::FAST_PASSWORDS;
-use crate::cluster::RECOVERY;
-use crate::cluster::member::{Member, MemberAddress};
 use crate::cluster::mixed::{Program, until};
+use crate::cluster::{RECOVERY, member};
 use client::{Client, Config, Credentials, Error, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -12,10 +11,9 @@ use proto::etcdserverpb::{
     AlarmMember, AlarmRequest, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MoveLeaderRequest, RangeRequest, StatusRequest,
 };
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
-use testkit::server::tail;
+use testkit::cluster::{AsMember, Cluster, Member};
 
 /// The timeout of a call.
 pub const CALL: Duration = Duration::from_secs(10);
@@ -37,21 +35,31 @@ pub struct RunningMember {
     pub client: Client,
 }
 
+impl AsMember for RunningMember {
+    fn member(&self) -> &Member {
+        &self.process
+    }
+
+    fn member_mut(&mut self) -> &mut Member {
+        &mut self.process
+    }
+}
+
 /// The members by the index of their ports.
 pub struct RandomCluster {
     programs: [Program; 2],
     port: u16,
     /// The number of members so far, used for their names.
     count: usize,
-    pub members: BTreeMap<usize, RunningMember>,
+    pub members: Cluster<RunningMember>,
     /// The last field, so that it is removed after the processes that write to it have ended.
     pub scratch: TempDir,
 }
 
 /// A client of one member, with or without a user.
-pub fn client_of(address: &MemberAddress, user: Option<(&str, &str)>) -> Client {
+pub fn client_of(member: &Member, user: Option<(&str, &str)>) -> Client {
     let credentials = user.map(|(user, password)| Credentials { user: user.to_owned(), password: password.to_owned() });
-    let config = Config { endpoints: vec![address.client_url()], credentials, ..Config::default() };
+    let config = Config { endpoints: vec![member.client_url()], credentials, ..Config::default() };
     Client::new(config).expect("invariant: the endpoint of a member is well formed")
 }
 
@@ -69,29 +77,24 @@ impl RandomCluster {
         name: &str,
     ) -> Result<RandomCluster, BoxError> {
         let scratch = TempDir::new(&format!("random-{name}"));
-        let mut cluster = RandomCluster { programs, port, count: 0, members: BTreeMap::new(), scratch };
-        let mut members = Vec::new();
+        let mut cluster = RandomCluster { programs, port, count: 0, members: Cluster::default(), scratch };
         for (index, kind) in kinds.iter().enumerate() {
-            members.push((*kind, cluster.member(index, *kind)?));
+            let process = cluster.member(index, *kind)?;
+            cluster.insert(index, *kind, process, 0, false);
         }
-        let initial: Vec<String> =
-            members.iter().map(|(_, m)| format!("{}={}", m.name, m.address.peer_url())).collect();
-        for (index, (kind, mut process)) in members.into_iter().enumerate() {
-            process.initial.0 = initial.join(",");
-            process.start()?;
-            cluster.insert(index, kind, process, 0, false);
-        }
+        cluster.members.set_initial_cluster();
+        cluster.members.start_all()?;
         for index in 0..kinds.len() {
             cluster.ready(index).await?;
-            let id = limited(&cluster.members[&index].client).call(&methods::STATUS, StatusRequest {}).await?.header;
-            cluster.members.get_mut(&index).ok_or("no such member")?.id = id.map_or(0, |header| header.member_id);
+            let id = limited(&cluster.members[index].client).call(&methods::STATUS, StatusRequest {}).await?.header;
+            cluster.members[index].id = id.map_or(0, |header| header.member_id);
         }
         Ok(cluster)
     }
 
     fn insert(&mut self, index: usize, kind: usize, process: Member, id: u64, is_learner: bool) {
         // Learners accept no logins.
-        let client = client_of(&process.address, (!is_learner).then_some((ROOT, ROOT)));
+        let client = client_of(&process, (!is_learner).then_some((ROOT, ROOT)));
         self.members.insert(index, RunningMember { process, id, kind, is_learner, client });
     }
 
@@ -99,18 +102,13 @@ impl RandomCluster {
         let program = &self.programs[kind];
         let name = format!("{}-{}", program.name, self.count);
         self.count += 1;
-        let folder = self.scratch.path().join(&name);
-        std::fs::create_dir_all(&folder)?;
-        let address = MemberAddress::loopback(self.port + 2 * u16::try_from(index)?);
-        let mut member = Member::new(&name, &program.binary, address, folder.join("data"));
-        let flags = ["--snapshot-count", SNAPSHOT_COUNT].iter().chain(FAST_PASSWORDS).map(ToString::to_string);
-        member.extra = flags.chain(program.flags.iter().cloned()).collect();
-        Ok(member)
+        let member = member::new(&name, &program.binary, member::address(self.port, index), self.scratch.path())?;
+        Ok(member.with(["--snapshot-count", SNAPSHOT_COUNT]).with(FAST_PASSWORDS.iter().copied()).with(&program.flags))
     }
 
     /// A peer URL at which no member listens.
     pub fn unused_url(&self, number: u16) -> String {
-        MemberAddress::loopback(self.port + 2 * (MEMBERS_MAX + number)).peer_url()
+        member::address(self.port, usize::from(MEMBERS_MAX + number)).peer_url()
     }
 
     pub fn voters(&self) -> Vec<usize> {
@@ -123,50 +121,28 @@ impl RandomCluster {
 
     /// Waits until a member responds to a linearizable read. A learner must only run.
     pub async fn ready(&mut self, index: usize) -> Result<(), BoxError> {
-        let deadline = Instant::now() + RECOVERY;
-        loop {
-            self.must_run(index)?;
-            let member = &self.members[&index];
-            let client = limited(&member.client);
-            let answer = match member.is_learner {
-                true => client.call(&methods::STATUS, StatusRequest {}).await.map(|_| ()),
+        let RunningMember { process, client, is_learner, .. } = &mut self.members[index];
+        let probe = async || {
+            let answer = match *is_learner {
+                true => call(client, &methods::STATUS, StatusRequest {}).await.map(|_| ()),
                 false => {
                     let probe = RangeRequest { key: "probe".into(), ..RangeRequest::default() };
-                    client.call(&methods::RANGE, probe).await.map(|_| ())
+                    call(client, &methods::RANGE, probe).await.map(|_| ())
                 }
             };
             match answer {
-                Ok(()) => return Ok(()),
                 // Only a running server reports a damaged database, or knows users.
-                Err(error) if matches!(error.known(), Some(ClientError::Corrupt | ClientError::UserEmpty)) => {
-                    return Ok(());
-                }
-                Err(error) if Instant::now() > deadline => {
-                    return Err(format!("{} does not respond: {error}", member.process.name).into());
-                }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Err(error) if matches!(error.known(), Some(ClientError::Corrupt | ClientError::UserEmpty)) => Ok(()),
+                answer => answer,
             }
-        }
-    }
-
-    /// Returns an error if the process has exited.
-    fn must_run(&mut self, index: usize) -> Result<(), BoxError> {
-        let process = &mut self.members.get_mut(&index).ok_or("no such member")?.process;
-        match process.ended()? {
-            None => Ok(()),
-            Some(status) => Err(format!("{} ended with {status}:\n{}", process.name, tail(&process.log())).into()),
-        }
-    }
-
-    pub fn all_run(&mut self) -> Result<(), BoxError> {
-        let indexes: Vec<usize> = self.members.keys().copied().collect();
-        indexes.into_iter().try_for_each(|index| self.must_run(index))
+        };
+        member::wait_until_ready(process, RECOVERY, probe).await
     }
 
     pub async fn leader(&self) -> Result<usize, BoxError> {
         let deadline = Instant::now() + RECOVERY;
         loop {
-            for (index, member) in &self.members {
+            for (index, member) in self.members.iter() {
                 let Ok(status) = limited(&member.client).call(&methods::STATUS, StatusRequest {}).await else {
                     continue;
                 };
@@ -183,16 +159,16 @@ impl RandomCluster {
 
     /// Makes this member the leader.
     pub async fn lead(&self, index: usize) -> Result<(), BoxError> {
-        let (deadline, target_id) = (Instant::now() + RECOVERY, self.members[&index].id);
+        let (deadline, target_id) = (Instant::now() + RECOVERY, self.members[index].id);
         loop {
             let leader = self.leader().await?;
             if leader == index {
                 return Ok(());
             }
             let request = MoveLeaderRequest { target_id };
-            let moved = limited(&self.members[&leader].client).call(&methods::MOVE_LEADER, request).await;
+            let moved = limited(&self.members[leader].client).call(&methods::MOVE_LEADER, request).await;
             if Instant::now() > deadline {
-                return Err(format!("{} does not become leader: {moved:?}", self.members[&index].process.name).into());
+                return Err(format!("{} does not become leader: {moved:?}", self.members[index].process.name).into());
             }
             if moved.is_err() {
                 tokio::time::sleep(PAUSE).await;
@@ -206,15 +182,11 @@ impl RandomCluster {
         let mut process = self.member(index, kind)?;
         self.drop_absent().await?;
         let any = self.any_voter();
-        let request = MemberAddRequest { peer_urls: vec![process.address.peer_url()], is_learner: true };
+        let request = MemberAddRequest { peer_urls: vec![process.peer_url()], is_learner: true };
         let added = until(|| call(&any, &methods::MEMBER_ADD, request.clone())).await?;
-        let initial = added.members.iter().flat_map(|m| {
-            let name = if m.name.is_empty() { &process.name } else { &m.name };
-            m.peer_urls.iter().map(move |url| format!("{name}={url}"))
-        });
-        process.initial = (initial.collect::<Vec<_>>().join(","), "existing");
+        let id = member::join(&mut process, &added);
         process.start()?;
-        self.insert(index, kind, process, added.member.map_or(0, |member| member.id), true);
+        self.insert(index, kind, process, id, true);
         self.ready(index).await?;
         Ok(index)
     }
@@ -233,10 +205,10 @@ impl RandomCluster {
 
     pub async fn promote(&mut self, index: usize) -> Result<(), BoxError> {
         // Another member would forward root's token to the leader, which may have restarted since it issued the token.
-        let (leader, id) = (self.members[&self.leader().await?].client.clone(), self.members[&index].id);
+        let (leader, id) = (self.members[self.leader().await?].client.clone(), self.members[index].id);
         until(|| call(&leader, &methods::MEMBER_PROMOTE, MemberPromoteRequest { id })).await?;
-        let member = self.members.get_mut(&index).ok_or("no such member")?;
-        (member.is_learner, member.client) = (false, client_of(&member.process.address, Some((ROOT, ROOT))));
+        let member = &mut self.members[index];
+        (member.is_learner, member.client) = (false, client_of(&member.process, Some((ROOT, ROOT))));
         self.ready(index).await
     }
 
@@ -245,22 +217,18 @@ impl RandomCluster {
         let mut gone = self.members.remove(&index).ok_or("no such member")?;
         let any = self.any_voter();
         until(|| call(&any, &methods::MEMBER_REMOVE, MemberRemoveRequest { id: gone.id })).await?;
-        let deadline = Instant::now() + RECOVERY;
-        while gone.process.running()? {
-            if Instant::now() > deadline {
-                return Err(format!("{} was removed and is still running", gone.process.name).into());
-            }
-            tokio::time::sleep(PAUSE).await;
+        if member::wait_for_end(&mut gone.process, RECOVERY).await?.is_none() {
+            return Err(format!("{} was removed and is still running", gone.process.name).into());
         }
         Ok(())
     }
 
     /// Kills or stops a member, and starts it again.
     pub async fn restart(&mut self, index: usize, killed: bool) -> Result<(), BoxError> {
-        let process = &mut self.members.get_mut(&index).ok_or("no such member")?.process;
+        let process = &mut self.members[index].process;
         match killed {
             true => process.kill()?,
-            false => process.stop().await?,
+            false => member::stop(process).await?,
         }
         process.start()?;
         self.ready(index).await

@@ -118,29 +118,29 @@ async fn round(
     for _ in 0..options.requests {
         generator.next(cluster).await?;
     }
-    cluster.all_run()?;
+    cluster.members.check_none_ended()?;
     if generator.random().random_ratio(1, 4) {
         let index = cluster.members.keys().copied().choose(generator.random()).unwrap_or_default();
         let killed = generator.random().random();
-        generator.note(format!("restart of {}, killed: {killed}", cluster.members[&index].process.name));
+        generator.note(format!("restart of {}, killed: {killed}", cluster.members[index].process.name));
         cluster.restart(index, killed).await?;
     }
     if let Some(index) = newcomer {
-        generator.note(format!("promotion of {}", cluster.members[&index].process.name));
+        generator.note(format!("promotion of {}", cluster.members[index].process.name));
         cluster.promote(index).await?;
     }
     let index = same_contents(cluster).await?;
-    cluster.all_run()?;
+    cluster.members.check_none_ended()?;
     Ok((index, leader))
 }
 
 /// Makes a member of the other program the leader.
 async fn change_leader(cluster: &RandomCluster, generator: &mut RequestGenerator) -> Result<String, BoxError> {
-    let before = cluster.members[&cluster.leader().await?].kind;
-    let others = cluster.voters().into_iter().filter(|index| cluster.members[index].kind != before);
+    let before = cluster.members[cluster.leader().await?].kind;
+    let others = cluster.voters().into_iter().filter(|index| cluster.members[*index].kind != before);
     let index = others.choose(generator.random()).ok_or("one program is missing")?;
     cluster.lead(index).await?;
-    let name = cluster.members[&index].process.name.clone();
+    let name = cluster.members[index].process.name.clone();
     generator.note(format!("{name} leads"));
     Ok(name)
 }
@@ -150,9 +150,9 @@ async fn come_or_go(cluster: &mut RandomCluster, generator: &mut RequestGenerato
     if cluster.members.len() > SIZE {
         let of = |kind| cluster.members.values().filter(|member| member.kind == kind).count();
         let may_go: Vec<usize> =
-            cluster.voters().into_iter().filter(|index| of(cluster.members[index].kind) > 1).collect();
+            cluster.voters().into_iter().filter(|index| of(cluster.members[*index].kind) > 1).collect();
         let index = *may_go.choose(generator.random()).ok_or("no member can be removed")?;
-        generator.note(format!("{} goes", cluster.members[&index].process.name));
+        generator.note(format!("{} goes", cluster.members[index].process.name));
         cluster.leave(index).await?;
         return Ok(None);
     }
@@ -161,7 +161,7 @@ async fn come_or_go(cluster: &mut RandomCluster, generator: &mut RequestGenerato
     }
     let kind = generator.random().random_range(0..2);
     let index = cluster.join(kind).await?;
-    generator.note(format!("{} joined as a learner", cluster.members[&index].process.name));
+    generator.note(format!("{} joined as a learner", cluster.members[index].process.name));
     Ok(Some(index))
 }
 
@@ -202,7 +202,7 @@ async fn same_contents(cluster: &RandomCluster) -> Result<u64, BoxError> {
 
 async fn take_all(cluster: &RandomCluster) -> Result<Vec<Contents>, BoxError> {
     let mut taking = JoinSet::new();
-    for (index, member) in &cluster.members {
+    for (index, member) in cluster.members.iter() {
         let (client, file) = (limited(&member.client), cluster.scratch.path().join(format!("{index}.db")));
         let name = member.process.name.clone();
         taking.spawn(async move {
