@@ -9,13 +9,13 @@ use prost::Message;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
 };
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::cluster::{Address, Member, initial_cluster};
 use testkit::faults::SlowDisk;
-use testkit::server::{Server, ServerConfig};
+use testkit::server::Scheme;
 
 /// Given instead of a path, this selects the server of [`crate::echo`].
 pub const ECHO: &str = "echo";
@@ -25,6 +25,8 @@ const START_TIMEOUT: Duration = Duration::from_mins(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
+/// With the time of the call itself, a slow sync takes about 2 ms.
+const SLOW_SYNC_PAUSE: Duration = Duration::from_micros(1700);
 /// For clients, for peers, and with TLS for HTTP clients.
 const PORTS_PER_MEMBER: u16 = 3;
 
@@ -50,9 +52,12 @@ pub enum Transport {
 }
 
 impl Transport {
+    fn scheme(self) -> Scheme {
+        if self == Transport::Tls { Scheme::Https } else { Scheme::Http }
+    }
+
     pub(crate) fn url(self, port: u16) -> String {
-        let scheme = if self == Transport::Tls { "https" } else { "http" };
-        format!("{scheme}://127.0.0.1:{port}")
+        format!("{}://127.0.0.1:{port}", self.scheme().name())
     }
 
     fn http_url(self, client_port: u16) -> String {
@@ -81,18 +86,14 @@ impl Setup {
     }
 }
 
-enum Process {
-    Member(Server),
-    Echo(EchoServer),
-}
-
 /// Killed when dropped.
 struct EchoServer(Child);
 
 /// Running servers, killed when dropped.
 pub struct Cluster {
-    processes: Vec<Process>,
-    configs: Vec<ServerConfig>,
+    /// Empty with the echo server.
+    members: testkit::cluster::Cluster,
+    echo: Option<EchoServer>,
     url: String,
     transport: Transport,
     /// The time from the start of the processes to the first response.
@@ -114,8 +115,8 @@ impl Cluster {
         let scratch = TempDir::new(&format!("bench-{port}"));
         let began = Instant::now();
         let mut cluster = Cluster {
-            processes: Vec::new(),
-            configs: Vec::new(),
+            members: Default::default(),
+            echo: None,
             url: transport.url(port),
             transport,
             ready_after: Duration::ZERO,
@@ -125,18 +126,23 @@ impl Cluster {
         };
         if target.is_echo() {
             let echo = Command::new(std::env::current_exe()?).args(["echo", "--port", &port.to_string()]).spawn()?;
-            cluster.processes.push(Process::Echo(EchoServer(echo)));
+            cluster.echo = Some(EchoServer(echo));
         } else {
-            let (mut binary, mut advertised) = (target.binary.clone(), peer_ports(members, port));
+            let folder = cluster._scratch.path();
+            let member = |number| member(number, &target.binary, port, transport, folder);
+            cluster.members = testkit::cluster::Cluster::new((0..members).map(member));
             if let Some(round_trip) = round_trip {
-                binary = with_slow_syncs(&binary, cluster._scratch.path())?;
-                cluster.links = advertised.iter().map(|port| Link::to(*port, round_trip)).collect::<Result<_, _>>()?;
-                advertised = cluster.links.iter().map(|link| link.address.port()).collect();
+                let disk = SlowDisk::create(&folder.join("slow-disk"))?;
+                disk.set_pause(SLOW_SYNC_PAUSE)?;
+                for member in cluster.members.members_mut() {
+                    let link = Link::to(member.listen.peer_port, round_trip)?;
+                    member.advertised.peer_port = link.address.port();
+                    member.wrap(disk.command());
+                    cluster.links.push(link);
+                }
+                cluster.members.set_initial_cluster();
             }
-            cluster.configs = configs(&binary, &advertised, port, transport, &cluster._scratch);
-            for config in &cluster.configs {
-                cluster.processes.push(Process::Member(config.spawn()?));
-            }
+            cluster.members.start_all()?;
         }
         cluster.wait(began).await?;
         Ok(cluster)
@@ -144,14 +150,14 @@ impl Cluster {
 
     async fn wait(&mut self, began: Instant) -> Result<(), BoxError> {
         while !is_serving(&self.url).await {
-            self.check_running()?;
+            self.members.check_none_ended()?;
             if began.elapsed() > START_TIMEOUT {
                 return Err(format!("{} does not respond", self.url).into());
             }
             tokio::time::sleep(POLL_INTERVAL.max(began.elapsed() / 200)).await;
         }
         self.ready_after = began.elapsed();
-        while self.configs.len() > 1 {
+        while self.members.len() > 1 {
             if let Some(url) = self.leader().await {
                 self.url = url;
                 break;
@@ -164,22 +170,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// If a member has ended, returns an error with the end of its log.
-    fn check_running(&mut self) -> Result<(), BoxError> {
-        for process in &mut self.processes {
-            if let Process::Member(server) = process
-                && !server.alive()?
-            {
-                return Err(format!("{} has ended:\n{}", self.url, server.tail()).into());
-            }
-        }
-        Ok(())
-    }
-
     /// The client URL of the leader, if there is one.
     async fn leader(&self) -> Option<String> {
-        for config in &self.configs {
-            let url = self.transport.url(config.port);
+        for url in self.urls() {
             if leads(&url).await.unwrap_or(false) {
                 return Some(url);
             }
@@ -189,19 +182,19 @@ impl Cluster {
 
     /// Kills all members and starts them again. Returns the time until they serve requests.
     pub async fn kill_and_restart(&mut self) -> Result<Duration, BoxError> {
-        self.kill();
+        self.kill()?;
         self.start_again(&[]).await
     }
 
     /// Kills the members that still run.
-    pub fn kill(&mut self) {
-        self.processes.clear();
+    pub fn kill(&mut self) -> Result<(), BoxError> {
+        Ok(self.members.kill_all()?)
     }
 
     /// Removes the databases of stopped members from the system's page cache.
     pub fn drop_cached_pages(&self) -> Result<(), BoxError> {
-        for config in &self.configs {
-            let database = std::fs::File::open(config.data.join("member/snap/db"))?;
+        for member in self.members.members() {
+            let database = std::fs::File::open(member.data.join("member/snap/db"))?;
             database.sync_all()?;
             rustix::fs::fadvise(&database, 0, None, rustix::fs::Advice::DontNeed)?;
         }
@@ -217,17 +210,13 @@ impl Cluster {
     /// Stops all members with SIGTERM. Returns the time until they have ended.
     pub fn stop(&mut self) -> Result<Duration, BoxError> {
         let began = Instant::now();
-        for process in self.processes.drain(..) {
-            if let Process::Member(server) = process {
-                server.stop()?;
-            }
-        }
+        self.members.members_mut().try_for_each(Member::stop)?;
         Ok(began.elapsed())
     }
 
     /// Uses another program from the next start on, with the same data.
     pub fn switch_to(&mut self, target: &Target) {
-        self.configs.iter_mut().for_each(|config| config.binary.clone_from(&target.binary));
+        self.members.members_mut().for_each(|member| member.binary.clone_from(&target.binary));
     }
 
     /// Adds a learner to a cluster of one member, waits until it has all data, and removes it from the cluster.
@@ -236,17 +225,19 @@ impl Cluster {
     /// With `remote_disk`, the learner stands for another machine: it keeps its data in that directory, and runs only
     /// when a processor is idle.
     pub async fn join_learner(&self, remote_disk: Option<&Path>) -> Result<TempDir, BoxError> {
-        let ServerConfig { binary, port, .. } = self.configs.first().ok_or("no member")?.clone();
+        let first = self.first()?;
+        let port = first.listen.client_port;
         let scratch = TempDir::new_in(remote_disk.unwrap_or(&std::env::temp_dir()), &format!("bench-{port}-learner"));
-        let config = configs(&binary, &peer_ports(2, port), port, self.transport, &scratch).pop().ok_or("no member")?;
+        let mut learner = member(1, &first.binary, port, self.transport, scratch.path());
+        learner.join(initial_cluster([first, &learner]));
         let connection = Connection::open(&self.url).await?;
-        let add = MemberAddRequest { peer_urls: vec![self.transport.url(config.port + 1)], is_learner: true };
+        let add = MemberAddRequest { peer_urls: vec![learner.peer_url()], is_learner: true };
         let added = connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
         let id = MemberAddResponse::decode(added)?.member.ok_or("no member was added")?.id;
-        let (url, began) = (self.transport.url(config.port), Instant::now());
-        let mut learner = config.with(["--initial-cluster-state=existing"]).spawn()?;
+        let (url, began) = (learner.client_url(), Instant::now());
+        learner.start()?;
         if remote_disk.is_some() {
-            crate::priority::make_process_idle(learner.pid())?;
+            crate::priority::make_process_idle(learner.pid()?)?;
         }
         // It has joined once it also has the writes that came during the transfer.
         loop {
@@ -258,7 +249,7 @@ impl Cluster {
             if matches!(answer, Ok(Ok(status)) if status.raft_applied_index >= index) {
                 break;
             }
-            if !learner.alive()? || began.elapsed() > START_TIMEOUT {
+            if !learner.is_running()? || began.elapsed() > START_TIMEOUT {
                 return Err(format!("the learner has not joined:\n{}", learner.tail()).into());
             }
         }
@@ -269,38 +260,49 @@ impl Cluster {
 
     /// The client URLs of all members.
     pub fn urls(&self) -> Vec<String> {
-        self.configs.iter().map(|config| self.transport.url(config.port)).collect()
+        self.members.members().map(Member::client_url).collect()
     }
 
     /// The ports at which the members listen for each other.
     pub fn peer_ports(&self) -> Vec<u16> {
-        self.configs.iter().map(|config| config.port + 1).collect()
+        self.members.members().map(|member| member.listen.peer_port).collect()
     }
 
     /// The certificate that the first member has generated for its clients.
     pub fn certificate(&self) -> Result<PathBuf, BoxError> {
-        Ok(self.configs.first().ok_or("no member")?.data.join("fixtures/client/cert.pem"))
+        Ok(self.first()?.data.join("fixtures/client/cert.pem"))
     }
 
     /// The database of the first member.
     pub fn database_file(&self) -> Result<PathBuf, BoxError> {
-        Ok(self.configs.first().ok_or("no member")?.data.join("member/snap/db"))
+        Ok(self.first()?.data.join("member/snap/db"))
     }
 
     /// The directory of each member's log.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
-        self.configs.iter().map(|config| config.data.join("member/wal")).collect()
+        self.members.members().map(|member| member.data.join("member/wal")).collect()
     }
 
-    /// The client URL and the process ID of each member.
-    pub fn pids(&self) -> Vec<(String, u32)> {
-        self.urls().into_iter().zip(self.processes.iter().map(Process::pid)).collect()
+    fn first(&self) -> Result<&Member, BoxError> {
+        Ok(self.members.members().next().ok_or("no member")?)
     }
 
+    /// The IDs of the processes that are started. That of the server at [`Cluster::url`] comes first.
+    pub fn pids(&self) -> Vec<u32> {
+        let mut members = Vec::from_iter(self.members.members());
+        members.sort_by_key(|member| member.client_url() != self.url);
+        let echo = self.echo.as_ref().map(|echo| echo.0.id());
+        members.into_iter().filter_map(|member| member.pid().ok()).chain(echo).collect()
+    }
+
+    /// The flags hold only for this start.
     async fn start_again(&mut self, flags: &[&str]) -> Result<Duration, BoxError> {
         let began = Instant::now();
-        for config in &self.configs {
-            self.processes.push(Process::Member(config.clone().with(flags.iter().copied()).spawn()?));
+        for member in self.members.members_mut() {
+            let usual = member.flags.clone();
+            member.flags.extend(flags.iter().map(|flag| (*flag).to_owned()));
+            member.start()?;
+            member.flags = usual;
         }
         self.wait(began).await?;
         Ok(self.ready_after)
@@ -313,21 +315,21 @@ impl Cluster {
 
     /// The resources that all processes have used so far.
     pub fn usage(&self) -> Result<Usage, BoxError> {
-        let all: std::io::Result<Vec<Usage>> = self.processes.iter().map(|process| Usage::of(process.pid())).collect();
+        let all: std::io::Result<Vec<Usage>> = self.pids().into_iter().map(Usage::of).collect();
         Ok(all?.into_iter().fold(Usage::default(), Usage::plus))
     }
 
     /// Resets the peak of the resident memory.
     pub fn reset_peak(&self) -> Result<(), BoxError> {
-        for process in &self.processes {
-            std::fs::write(format!("/proc/{}/clear_refs", process.pid()), "5")?;
+        for pid in self.pids() {
+            std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
         }
         Ok(())
     }
 
     /// The number of syncs of the log so far, from the server's metrics; 0 if it has none.
     pub async fn log_syncs(&self) -> Result<u64, BoxError> {
-        Ok(if self.configs.is_empty() {
+        Ok(if self.members.is_empty() {
             0
         } else {
             self.metric("etcd_disk_wal_fsync_duration_seconds_count").await? as u64
@@ -341,63 +343,19 @@ impl Cluster {
     }
 
     async fn metric(&self, name: &str) -> Result<f64, BoxError> {
-        let asked =
-            self.configs.iter().find(|config| self.transport.url(config.port) == self.url).ok_or("no member")?;
-        crate::metrics::read(&self.transport.http_url(asked.port), name).await
+        let asked = self.members.members().find(|member| member.client_url() == self.url).ok_or("no member")?;
+        crate::metrics::read(&self.transport.http_url(asked.listen.client_port), name).await
     }
 }
 
-pub(crate) fn peer_ports(members: u16, port: u16) -> Vec<u16> {
-    (0..members).map(|number| port + PORTS_PER_MEMBER * number + 1).collect()
-}
-
-/// Writes a script into `folder` that runs the program with syncs of about 2 ms.
-fn with_slow_syncs(binary: &Path, folder: &Path) -> Result<PathBuf, BoxError> {
-    const SLOW_SYNC_PAUSE: Duration = Duration::from_micros(1700);
-    let script = folder.join("slow");
-    SlowDisk::create(&folder.join("slow-disk"))?.set_pause(SLOW_SYNC_PAUSE)?;
-    std::os::unix::fs::symlink(std::path::absolute(binary)?, folder.join("slow-program"))?;
-    std::fs::write(&script, "#!/bin/sh\nexec \"$0-disk/slow-disk\" \"$0-disk/pause\" \"$0-program\" \"$@\"\n")?;
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755))?;
-    Ok(script)
-}
-
-/// One member for each port in `advertised`, at which the others reach it.
-pub(crate) fn configs(
-    binary: &Path,
-    advertised: &[u16],
-    port: u16,
-    transport: Transport,
-    scratch: &TempDir,
-) -> Vec<ServerConfig> {
-    let all: Vec<String> =
-        (0..).zip(advertised).map(|(number, port)| format!("m{number}={}", transport.url(*port))).collect();
-    let config = |(number, advertised): (u16, &u16)| {
-        let port = port + PORTS_PER_MEMBER * number;
-        let flags = [
-            format!("--name=m{number}"),
-            format!("--initial-cluster={}", all.join(",")),
-            format!("--listen-client-urls={}", transport.url(port)),
-            format!("--advertise-client-urls={}", transport.url(port)),
-            format!("--listen-peer-urls={}", transport.url(port + 1)),
-            format!("--initial-advertise-peer-urls={}", transport.url(*advertised)),
-            QUOTA.to_owned(),
-        ];
-        let config = ServerConfig::new(binary, scratch.path().join(format!("m{number}")), port).with(flags);
-        // If they share a TLS port, etcd serves gRPC through Go's HTTP server, which costs it up to twice the CPU time.
-        let http_apart = format!("--listen-client-http-urls={}", transport.http_url(port));
-        config.with(["--auto-tls", "--peer-auto-tls", &http_apart].into_iter().filter(|_| transport == Transport::Tls))
-    };
-    (0..).zip(advertised).map(config).collect()
-}
-
-impl Process {
-    fn pid(&self) -> u32 {
-        match self {
-            Process::Member(server) => server.pid(),
-            Process::Echo(echo) => echo.0.id(),
-        }
-    }
+/// The member with this number, in a cluster whose ports begin at `port`.
+pub(crate) fn member(number: u16, binary: &Path, port: u16, transport: Transport, folder: &Path) -> Member {
+    let (name, port) = (format!("m{number}"), port + PORTS_PER_MEMBER * number);
+    let address = Address::loopback(port).with_scheme(transport.scheme());
+    let member = Member::new(&name, binary, folder.join(&name), address).with([QUOTA]);
+    // If they share a TLS port, etcd serves gRPC through Go's HTTP server, which costs it up to twice the CPU time.
+    let http_apart = format!("--listen-client-http-urls={}", transport.http_url(port));
+    member.with(["--auto-tls", "--peer-auto-tls", &http_apart].into_iter().filter(|_| transport == Transport::Tls))
 }
 
 impl Drop for EchoServer {

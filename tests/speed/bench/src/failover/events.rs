@@ -73,7 +73,7 @@ impl Event {
         let to_leader = [FOLLOWER, SURVIVOR].map(|from| Loss::Packets { from, to: LEADER });
         let from_leader = [FOLLOWER, SURVIVOR].map(|to| Loss::Packets { from: LEADER, to });
         match self {
-            Event::Kill => members.signal(LEADER, Signal::KILL),
+            Event::Kill => members.cluster[LEADER].signal(Signal::KILL)?,
             Event::Restart => members.restart(LEADER).await?,
             Event::Move => return members.move_leader(FOLLOWER).await.map(|()| Vec::new()),
             Event::Remove => {
@@ -84,11 +84,11 @@ impl Event {
             Event::RollingRestart => return restart_in_turn(members).await,
             Event::Stall => stall(disk).await?,
             Event::Pause => {
-                members.signal(LEADER, Signal::STOP);
+                members.cluster[LEADER].signal(Signal::STOP)?;
                 sleep(PAUSE_TIME).await;
-                members.signal(LEADER, Signal::CONT);
+                members.cluster[LEADER].signal(Signal::CONT)?;
             }
-            Event::Freeze => members.signal(LEADER, Signal::STOP),
+            Event::Freeze => members.cluster[LEADER].signal(Signal::STOP)?,
             Event::CutOff => cut(&[to_leader, from_leader].concat()).await?,
             Event::Deaf => cut(&to_leader).await?,
             // No member is at fault, so the clients of all three count.

@@ -5,14 +5,12 @@ use crate::cluster::status;
 use crate::grpc::Connection;
 use prost::Message;
 use proto::etcdserverpb::{MoveLeaderRequest, RangeRequest};
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use testkit::TempDir;
+use testkit::cluster::{Address, Cluster, Member};
 use testkit::faults::firewall;
-use testkit::server::{Server, Signal};
+use testkit::server::Signal;
 use tokio::time::{Instant, sleep, timeout};
 
 pub const COUNT: usize = 3;
@@ -24,43 +22,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The members listen on fixed ports, since the network is the measurement's own.
+fn address(member: usize) -> Address {
+    Address::new("127.0.0.1", 22_700 + member as u16, 22_800 + member as u16)
+}
+
 pub fn client_url(member: usize) -> String {
-    format!("http://127.0.0.1:{}", 22_700 + member)
+    address(member).client_url()
 }
 
 pub fn peer_port(member: usize) -> u16 {
-    22_800 + member as u16
+    address(member).peer_port
 }
 
 fn group(member: usize) -> u32 {
     FIRST_GROUP + member as u32
-}
-
-/// How a member is started.
-#[derive(Clone, Debug)]
-pub struct Launch {
-    /// The command line before the flags. It is never empty.
-    words: Vec<OsString>,
-    /// They replace the usual flags of the same name, and have the form `--name=value`.
-    pub flags: Vec<String>,
-}
-
-impl Launch {
-    pub fn of(program: &Path) -> Launch {
-        Launch { words: vec![program.into()], flags: Vec::new() }
-    }
-
-    /// Starts the member through a command that replaces itself with the rest of its arguments.
-    pub fn wrap(&mut self, command: Vec<OsString>) {
-        self.words.splice(..0, command);
-    }
-}
-
-/// The flags by which a member knows all three, if they are reached at these ports.
-pub fn peer_flags(member: usize, ports: [u16; COUNT]) -> [String; 2] {
-    let url = |member: usize| format!("http://127.0.0.1:{}", ports[member]);
-    let cluster = Vec::from_iter((0..COUNT).map(|member| format!("m{member}={}", url(member))));
-    [format!("--initial-cluster={}", cluster.join(",")), format!("--initial-advertise-peer-urls={}", url(member))]
 }
 
 /// Packets between members that the filter drops.
@@ -93,42 +68,35 @@ impl Loss {
 
 /// The members are killed when this is dropped.
 pub struct Members {
-    launches: [Launch; COUNT],
-    servers: Vec<Server>,
+    pub cluster: Cluster,
     pub ids: [u64; COUNT],
-    folder: TempDir,
+    /// The last field, so that it is removed after the processes have ended.
+    _folder: TempDir,
 }
 
 impl Members {
-    /// Starts a cluster that member 0 leads.
-    pub async fn start(launches: [Launch; COUNT]) -> Result<Members, BoxError> {
-        drop_packets(&[]).await?;
+    /// Members with these programs. They are not started yet, so the caller can change them.
+    pub fn new(programs: [&Path; COUNT]) -> Members {
         let folder = TempDir::new("bench-failover");
-        let mut members = Members { launches, servers: Vec::new(), ids: [0; COUNT], folder };
-        members.servers = (0..COUNT).map(|member| members.spawn(member)).collect::<Result<_, _>>()?;
-        for member in 0..COUNT {
-            members.await_reads(member).await?;
-            members.ids[member] = status(&client_url(member)).await?.header.unwrap_or_default().member_id;
-        }
-        insist(async || members.move_leader(0).await).await?;
-        Ok(members)
+        let cluster = Cluster::new((0..COUNT).map(|number| {
+            let name = format!("m{number}");
+            let mut member = Member::new(&name, programs[number], folder.path().join(&name), address(number));
+            member.group = Some(group(number));
+            member
+        }));
+        Members { cluster, ids: [0; COUNT], _folder: folder }
     }
 
-    fn spawn(&self, member: usize) -> Result<Server, String> {
-        let Launch { words, flags } = &self.launches[member];
-        let data = self.folder.path().join(format!("m{member}"));
-        let mut usual = vec![
-            format!("--name=m{member}"),
-            format!("--data-dir={}", data.display()),
-            format!("--listen-client-urls={}", client_url(member)),
-            format!("--advertise-client-urls={}", client_url(member)),
-            format!("--listen-peer-urls=http://127.0.0.1:{}", peer_port(member)),
-        ];
-        usual.extend(peer_flags(member, std::array::from_fn(peer_port)));
-        usual.retain(|usual| flags.iter().all(|flag| flag.split('=').next() != usual.split('=').next()));
-        let mut command = Command::new(&words[0]);
-        command.gid(group(member)).args(&words[1..]).args(usual).args(flags);
-        Server::spawn(&mut command, &data.with_extension("log"))
+    /// Starts the cluster, and lets member 0 lead it.
+    pub async fn start(&mut self) -> Result<(), BoxError> {
+        drop_packets(&[]).await?;
+        self.cluster.set_initial_cluster();
+        self.cluster.start_all()?;
+        for member in 0..COUNT {
+            self.await_reads(member).await?;
+            self.ids[member] = status(&client_url(member)).await?.header.unwrap_or_default().member_id;
+        }
+        insist(async || self.move_leader(0).await).await
     }
 
     async fn await_reads(&mut self, member: usize) -> Result<(), BoxError> {
@@ -137,23 +105,19 @@ impl Members {
             if self.running()?.len() < COUNT { Ok(()) } else { call(member, "KV/Range", &read).await.map(drop) }
         };
         let outcome = insist(read_unless_ended).await;
-        (0..COUNT).try_for_each(|member| self.check_running(member))?;
-        outcome.map_err(|why| format!("m{member}: {why}\n{}", self.servers[member].tail()).into())
+        self.cluster.check_none_ended()?;
+        outcome.map_err(|why| format!("m{member}: {why}\n{}", self.cluster[member].tail()).into())
     }
 
     /// The members whose processes have not ended.
     pub fn running(&mut self) -> Result<Vec<usize>, BoxError> {
-        let alive = self.servers.iter_mut().map(Server::alive).collect::<Result<Vec<bool>, _>>()?;
+        let alive = self.cluster.members_mut().map(Member::is_running).collect::<Result<Vec<bool>, _>>()?;
         Ok((0..COUNT).filter(|member| alive[*member]).collect())
-    }
-
-    pub fn pid(&self, member: usize) -> u32 {
-        self.servers[member].pid()
     }
 
     /// The highest term for which a member has stood, from the logs. etcd's status has only the term of the last applied entry.
     pub fn highest_term(&self) -> Result<u64, BoxError> {
-        let logs = String::from_iter(self.servers.iter().map(Server::log));
+        let logs = String::from_iter(self.cluster.members().map(Member::log));
         let term = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u64>().ok();
         let terms = logs.split(" became candidate at term ").skip(1).filter_map(term);
         Ok(terms.max().ok_or("no member has logged an election")?)
@@ -162,7 +126,7 @@ impl Members {
     /// Copies the members' logs to this directory.
     pub fn save_logs(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
-        let save = |member: usize| std::fs::write(directory.join(format!("m{member}.log")), self.servers[member].log());
+        let save = |member: usize| std::fs::write(directory.join(format!("m{member}.log")), self.cluster[member].log());
         (0..COUNT).try_for_each(save)
     }
 
@@ -176,24 +140,12 @@ impl Members {
         call(self.leader().await?, "Maintenance/MoveLeader", &request).await.map(drop)
     }
 
-    pub fn signal(&mut self, member: usize, signal: Signal) {
-        self.servers[member].signal(signal);
-    }
-
     /// Stops the member with SIGTERM, starts it again, and waits until it serves reads.
     pub async fn restart(&mut self, member: usize) -> Result<(), BoxError> {
-        self.signal(member, Signal::TERM);
-        insist(async || self.servers[member].ended()?.ok_or_else(|| "the member does not stop".into())).await?;
-        self.servers[member] = self.spawn(member)?;
+        self.cluster[member].signal(Signal::TERM)?;
+        insist(async || self.cluster[member].ended()?.ok_or_else(|| "the member does not stop".into())).await?;
+        self.cluster[member].start()?;
         self.await_reads(member).await
-    }
-
-    /// Returns an error with the end of the member's log if its process has ended.
-    pub fn check_running(&mut self, member: usize) -> Result<(), BoxError> {
-        match self.servers[member].ended()? {
-            Some(status) => Err(format!("m{member} has ended with {status}:\n{}", self.servers[member].tail()).into()),
-            None => Ok(()),
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::BoxError;
 use crate::cluster::Target;
 use crate::table::{self, Figures};
 use history::Noticed;
-use members::{COUNT, Launch, Members, call, insist};
+use members::{COUNT, Members, call, insist};
 use prost::Message;
 use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, RangeResponse};
 use std::collections::BTreeMap;
@@ -120,11 +120,11 @@ fn figures(rounds: &[Noticed], event: Event) -> Figures {
 async fn round(mix: &Mix, event: Event) -> Result<Noticed, BoxError> {
     let folder = TempDir::new("bench-slow-disk");
     let disk = SlowDisk::create(&folder.path().join("leader"))?;
-    let mut launches = mix.programs.each_ref().map(|program| Launch::of(program));
+    let mut members = Members::new(mix.programs.each_ref().map(|program| program.as_path()));
     if event == Event::Stall {
-        launches[events::LEADER].wrap(disk.command());
+        members.cluster[events::LEADER].wrap(disk.command());
     }
-    let mut members = Members::start(launches).await?;
+    members.start().await?;
     let (stop, stopped) = watch::channel(false);
     let mut load = JoinSet::new();
     for member in 0..COUNT {
@@ -140,7 +140,7 @@ async fn round(mix: &Mix, event: Event) -> Result<Noticed, BoxError> {
     sleep(MARGIN).await;
     stop.send(true)?;
     let requests = load.join_all().await.concat();
-    event.survivors().try_for_each(|member| members.check_running(member))?;
+    event.survivors().try_for_each(|member| members.cluster[member].check_not_ended())?;
     let all = RangeRequest { key: clients::KEY_PREFIX.into(), range_end: "\0".into(), ..RangeRequest::default() };
     let stored = RangeResponse::decode(insist(async || call(events::SURVIVOR, "KV/Range", &all).await).await?)?;
     history::check(&requests, &stored.kvs)?;

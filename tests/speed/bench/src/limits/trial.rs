@@ -8,7 +8,7 @@ use super::curves::{self, Curve, FaultKind};
 use super::faults::{self, Fault, Load, Site};
 use super::results::Figures;
 use crate::BoxError;
-use crate::failover::members::{COUNT, Launch, Members, client_url, insist};
+use crate::failover::members::{COUNT, Members, client_url, insist};
 use crate::system::{check_own_network, output};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -67,8 +67,8 @@ pub async fn run(curve: &str, step: u64, server: &Path, clients: &Path, logs: &P
 
 async fn measure(site: &Site<'_>, mut fault: impl Fault) -> Result<Figures, BoxError> {
     let load = fault.load();
-    let launches = launches(site, &fault)?;
-    let (mut members, mut clients) = match set_up(site, launches, &load, &mut fault).await {
+    let members = prepare_members(site, &fault)?;
+    let (mut members, mut clients) = match set_up(site, members, &load, &mut fault).await {
         Ok(prepared) => prepared,
         Err(why) if fault.can_have_prevented_start()? => return Ok(failed_start(&load, &why)),
         Err(why) => return Err(why),
@@ -100,29 +100,29 @@ async fn measure(site: &Site<'_>, mut fault: impl Fault) -> Result<Figures, BoxE
     })
 }
 
-/// Makes a disk for each member, and returns the command lines.
-fn launches<F: Fault>(site: &Site<'_>, fault: &F) -> Result<[Launch; COUNT], BoxError> {
-    let mut launches = std::array::from_fn(|_| Launch::of(site.server));
-    for (member, launch) in launches.iter_mut().enumerate() {
-        let disk = site.disk(member);
+/// Makes a disk for each member, and returns the members before their start.
+fn prepare_members<F: Fault>(site: &Site<'_>, fault: &F) -> Result<Members, BoxError> {
+    let mut members = Members::new([site.server; COUNT]);
+    for (&number, member) in members.cluster.iter_mut() {
+        let disk = site.disk(number);
         std::fs::create_dir(&disk)?;
         if F::KEEPS_DATA_IN_MEMORY {
             output(Command::new("mount").args(["-t", "tmpfs", "-o", DISK_IN_MEMORY, "tmpfs"]).arg(&disk))?;
         }
-        launch.flags.push(format!("--data-dir={}", disk.join("data").display()));
-        fault.adapt(member, launch)?;
+        member.data = disk.join("data");
+        fault.adapt(number, member)?;
     }
-    Ok(launches)
+    Ok(members)
 }
 
 /// Returns a cluster that member 0 leads, and clients that wait for their start.
 async fn set_up(
     site: &Site<'_>,
-    launches: [Launch; COUNT],
+    mut members: Members,
     load: &Load,
     fault: &mut impl Fault,
 ) -> Result<(Members, Clients), BoxError> {
-    let members = Members::start(launches).await?;
+    members.start().await?;
     fault.prepare().await?;
     let mut arguments = vec![
         "load".to_owned(),

@@ -28,18 +28,16 @@ type ThreadTimes = BTreeMap<String, Duration>;
 pub async fn run(cluster: Cluster, load: Load) -> Result<Figures, BoxError> {
     let connections = load::connect(cluster.url(), load.connections).await?;
     let puts = async { Ok(load::run(&connections, load).await?.require_success()?.requests as f64) };
-    measure(&cluster, &SERIAL_STAGES, puts).await
+    measure(&cluster.pids(), &SERIAL_STAGES, puts).await
 }
 
-/// `writes` keeps the cluster busy, and returns how many writes it has made.
+/// The leader's process comes first in `pids`. `writes` keeps the cluster busy, and returns how many writes it has made.
 pub async fn measure(
-    cluster: &Cluster,
+    pids: &[u32],
     stages: &[Stage],
     writes: impl Future<Output = Result<f64, BoxError>>,
 ) -> Result<Figures, BoxError> {
-    let mut members = cluster.pids();
-    members.sort_by_key(|(url, _)| url != cluster.url());
-    let times = || members.iter().map(|(_, pid)| thread_times(*pid)).collect::<Result<Vec<_>, _>>();
+    let times = || pids.iter().map(|pid| thread_times(*pid)).collect::<Result<Vec<_>, _>>();
     let before = times()?;
     let writes = writes.await?;
     let spans: Vec<(ThreadTimes, ThreadTimes)> = before.into_iter().zip(times()?).collect();

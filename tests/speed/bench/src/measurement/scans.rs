@@ -65,7 +65,7 @@ async fn lists(mut cluster: Cluster, dataset: Dataset) -> Result<Figures, BoxErr
     ] {
         // This empties the member's own cache.
         cluster.restart(&[]).await?;
-        page_cache::evict(&cluster.database_file()?, cluster.pids().first().ok_or("no member")?.1)?;
+        page_cache::evict(&cluster.database_file()?, *cluster.pids().first().ok_or("no member")?)?;
         let connection = Connection::open(cluster.url()).await?;
         let route = connection.route(&format!("/etcdserverpb.KV/{method}"))?;
         let all = RangeRequest { key: "bench/".into(), range_end: "bench0".into(), ..Default::default() };

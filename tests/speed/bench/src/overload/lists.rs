@@ -87,7 +87,7 @@ async fn in_cgroup(
     cluster.drop_cached_pages()?;
     cluster.switch_to(&launcher);
     let outcome = measure(options, cluster).await;
-    cluster.kill();
+    cluster.kill()?;
     Ok(if cgroup.has_killed()? { Err("killed by the kernel for lack of memory".into()) } else { outcome })
 }
 

@@ -3,11 +3,12 @@
 use super::{Fault, confirm, confirm_cgroups};
 use crate::BoxError;
 use crate::cgroup::CpuCgroup;
-use crate::failover::members::{COUNT, Launch, Members};
+use crate::failover::members::{COUNT, Members};
 use crate::limits::clients::Report;
 use crate::usage::Usage;
 use std::io;
 use std::time::{Duration, Instant};
+use testkit::cluster::Member;
 
 /// The members start with this quota. They choose the same number of threads for it as for a smaller one.
 const START_MILLICORES: u64 = 1000;
@@ -31,8 +32,8 @@ impl CpuQuota {
 }
 
 impl Fault for CpuQuota {
-    fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
-        launch.wrap(self.cgroups[member].group.command());
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        member.wrap(self.cgroups[number].group.command());
         Ok(())
     }
 
@@ -40,7 +41,7 @@ impl Fault for CpuQuota {
         self.began = Instant::now();
         for (member, cgroup) in self.cgroups.iter().enumerate() {
             cgroup.set_quota(self.millicores)?;
-            self.used_before.push(Usage::of(members.pid(member))?.cpu);
+            self.used_before.push(Usage::of(members.cluster[member].pid()?)?.cpu);
         }
         Ok(())
     }
@@ -48,7 +49,7 @@ impl Fault for CpuQuota {
     async fn finish(&mut self, members: &mut Members, _: &mut Report) -> Result<(), BoxError> {
         let allowed = self.began.elapsed() * self.millicores as u32 / 1000 + TOLERANCE;
         for member in members.running()? {
-            let used = Usage::of(members.pid(member))?.cpu - self.used_before[member];
+            let used = Usage::of(members.cluster[member].pid()?)?.cpu - self.used_before[member];
             confirm(used <= allowed, &format!("m{member} has used {used:?} of CPU time instead of {allowed:?}"))?;
         }
         // A process needs CPU time even to end.

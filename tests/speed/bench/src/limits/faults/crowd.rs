@@ -3,13 +3,14 @@
 
 use super::{Fault, LEADER, Load, Site, confirm};
 use crate::BoxError;
-use crate::failover::members::{Launch, Members, client_url};
+use crate::failover::members::{Members, client_url};
 use crate::limits::clients::{Clients, Report};
 use crate::limits::curves::CrowdKind;
 use crate::system::output;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use testkit::cluster::Member;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The load's requests are counted with the crowd's, so there should be few of them.
@@ -45,15 +46,15 @@ impl Fault for Crowd {
         Load { duration: LOAD_DURATION, timeout: TIMEOUT, flags }
     }
 
-    fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
         if self.kind == CrowdKind::Logins {
             // This only speeds up the preparation. The logins are checked against hashes of the default cost.
-            launch.flags.push("--bcrypt-cost=4".to_owned());
+            member.flags.push("--bcrypt-cost=4".to_owned());
         }
-        if self.kind == CrowdKind::Tls && member == LEADER {
+        if self.kind == CrowdKind::Tls && number == LEADER {
             let directory = self.certificates.display();
-            launch.flags.extend([
-                format!("--listen-client-urls={},{TLS_URL}", client_url(member)),
+            member.flags.extend([
+                format!("--listen-client-urls={},{TLS_URL}", client_url(number)),
                 format!("--listen-client-http-urls={HTTP_URL}"),
                 format!("--cert-file={directory}/cert.pem"),
                 format!("--key-file={directory}/key.pem"),

@@ -2,11 +2,12 @@
 
 use super::{Fault, LEADER, Site, confirm};
 use crate::BoxError;
-use crate::failover::members::{COUNT, Launch, Members};
+use crate::failover::members::{COUNT, Members};
 use crate::limits::clients::Report;
 use crate::limits::curves::Disks;
 use std::io;
 use std::time::Duration;
+use testkit::cluster::Member;
 use testkit::faults::SlowDisk;
 use testkit::server::Signal;
 use tokio::time::sleep;
@@ -49,12 +50,12 @@ impl SlowDisks {
 }
 
 impl Fault for SlowDisks {
-    fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
-        if self.disks.slow_members.contains(&member) {
-            launch.wrap(self.controls[member].command());
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        if self.disks.slow_members.contains(&number) {
+            member.wrap(self.controls[number].command());
         }
         if self.disks.halves_timeouts {
-            launch.flags.extend(HALVED_TIMEOUTS.map(String::from));
+            member.flags.extend(HALVED_TIMEOUTS.map(String::from));
         }
         Ok(())
     }
@@ -63,7 +64,7 @@ impl Fault for SlowDisks {
         let kill = async {
             if self.disks.kills_leader {
                 sleep(KILL_AFTER).await;
-                members.signal(LEADER, Signal::KILL);
+                members.cluster[LEADER].signal(Signal::KILL).map_err(io::Error::other)?;
             }
             Ok(())
         };

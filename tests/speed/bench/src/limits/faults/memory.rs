@@ -3,10 +3,11 @@
 use super::{Fault, Load, confirm, confirm_cgroups};
 use crate::BoxError;
 use crate::cgroup::MemoryCgroup;
-use crate::failover::members::{COUNT, Launch, Members};
+use crate::failover::members::{COUNT, Members};
 use crate::limits::clients::Report;
 use crate::usage::Usage;
 use std::io;
+use testkit::cluster::Member;
 
 pub struct MemoryLimit {
     bytes: u64,
@@ -28,8 +29,8 @@ impl Fault for MemoryLimit {
         Load::SHORT
     }
 
-    fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
-        launch.wrap(self.cgroups[member].group.command());
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        member.wrap(self.cgroups[number].group.command());
         Ok(())
     }
 
@@ -39,7 +40,7 @@ impl Fault for MemoryLimit {
 
     async fn finish(&mut self, members: &mut Members, _: &mut Report) -> Result<(), BoxError> {
         for member in members.running()? {
-            let used = Usage::of(members.pid(member))?.anonymous_bytes;
+            let used = Usage::of(members.cluster[member].pid()?)?.anonymous_bytes;
             confirm(used <= self.bytes, &format!("m{member} uses {used} bytes"))?;
         }
         confirm_cgroups(members, |member| &self.cgroups[member].group)

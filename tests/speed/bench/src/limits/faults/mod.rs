@@ -19,9 +19,10 @@ pub use space::FreeSpace;
 use super::clients::Report;
 use crate::BoxError;
 use crate::cgroup::Cgroup;
-use crate::failover::members::{Launch, Members};
+use crate::failover::members::Members;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use testkit::cluster::Member;
 
 /// The member that leads when a fault begins.
 const LEADER: usize = 0;
@@ -68,7 +69,7 @@ pub trait Fault {
     }
 
     /// Changes how a member is started.
-    fn adapt(&self, _member: usize, _launch: &mut Launch) -> Result<(), BoxError> {
+    fn adapt(&self, _number: usize, _member: &mut Member) -> Result<(), BoxError> {
         Ok(())
     }
 
@@ -107,7 +108,7 @@ fn confirm(holds: bool, otherwise: &str) -> Result<(), BoxError> {
 /// Confirms that each running member is in the cgroup that is meant for it.
 fn confirm_cgroups<'a>(members: &mut Members, group_of: impl Fn(usize) -> &'a Cgroup) -> Result<(), BoxError> {
     for member in members.running()? {
-        let is_inside = group_of(member).contains(members.pid(member))?;
+        let is_inside = group_of(member).contains(members.cluster[member].pid()?)?;
         confirm(is_inside || !members.running()?.contains(&member), &format!("m{member} is not in its cgroup"))?;
     }
     Ok(())

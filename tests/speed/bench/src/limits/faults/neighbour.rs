@@ -5,13 +5,14 @@
 use super::{Fault, Load, Site, confirm, confirm_cgroups};
 use crate::BoxError;
 use crate::cgroup::CpuCgroup;
-use crate::failover::members::{Launch, Members};
+use crate::failover::members::Members;
 use crate::limits::clients::Report;
 use crate::usage::Usage;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use testkit::cluster::Member;
 use testkit::server::Server;
 
 /// The subcommand of `bench` for [`spin`].
@@ -62,8 +63,8 @@ impl Fault for BusyNeighbour {
         Load::SHORT
     }
 
-    fn adapt(&self, _: usize, launch: &mut Launch) -> Result<(), BoxError> {
-        launch.wrap(self.command());
+    fn adapt(&self, _: usize, member: &mut Member) -> Result<(), BoxError> {
+        member.wrap(self.command());
         Ok(())
     }
 

@@ -3,12 +3,13 @@
 use super::{Fault, LEADER, confirm};
 use crate::BoxError;
 use crate::failover::members::{
-    COUNT, Launch, Loss, Members, drop_packets, drop_packets_periodically, dropped_packets, peer_flags, peer_port,
+    COUNT, Loss, Members, drop_packets, drop_packets_periodically, dropped_packets, peer_port,
 };
 use crate::limits::clients::Report;
 use crate::link::Link;
 use std::io;
 use std::time::Duration;
+use testkit::cluster::Member;
 
 /// All members are equally far apart.
 pub struct RoundTrip {
@@ -25,8 +26,8 @@ impl RoundTrip {
 }
 
 impl Fault for RoundTrip {
-    fn adapt(&self, member: usize, launch: &mut Launch) -> Result<(), BoxError> {
-        launch.flags.extend(peer_flags(member, std::array::from_fn(|member| self.links[member].address.port())));
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        member.advertised.peer_port = self.links[number].address.port();
         Ok(())
     }
 

@@ -126,7 +126,7 @@ impl Kubernetes {
             Ok(updates as f64)
         };
         let stages = [&ceiling::SERIAL_STAGES[..], &[ceiling::CLIENT_STAGE]].concat();
-        ceiling::measure(&cluster, &stages, updates).await
+        ceiling::measure(&cluster.pids(), &stages, updates).await
     }
 
     /// Writes the objects and opens the watches, which end a [`PAUSE`] after the measurement.

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use testkit::TempDir;
-use testkit::server::{Server, ServerConfig, Signal};
+use testkit::cluster::{Cluster, Member};
+use testkit::server::Signal;
 use tokio::task::spawn_blocking;
 
 /// As kubeadm sets it. Without progress notifications, a quiet watcher would resume at a compacted revision.
@@ -40,9 +41,7 @@ const FREEING_PAUSE: Duration = Duration::from_millis(50);
 
 /// The members are killed, and their data is removed, when this is dropped.
 pub struct Members {
-    /// `None` while a member is meant to be down.
-    servers: RefCell<Vec<Option<Server>>>,
-    configs: Vec<ServerConfig>,
+    cluster: RefCell<Cluster>,
     transport: Transport,
     /// The flags of the load. The fill runs without them, since its entries are too large to keep that many in memory.
     pub flags: Vec<String>,
@@ -56,31 +55,35 @@ impl Members {
     pub fn start(target: &Target, plan: &Plan, port: u16, own_flags: &[String]) -> Result<Members, BoxError> {
         let scratch = TempDir::new(&format!("bench-{port}"));
         let transport = if plan.load == Load::B { Transport::Tls } else { Transport::Plain };
-        let peer_ports = cluster::peer_ports(plan.members() as u16, port);
-        let mut configs = cluster::configs(&target.binary, &peer_ports, port, transport, &scratch);
+        let member = |number| cluster::member(number, &target.binary, port, transport, scratch.path());
+        let mut cluster = Cluster::new((0..plan.members() as u16).map(member));
         // With TLS they have this flag already.
-        for config in configs.iter_mut().filter(|_| transport == Transport::Plain) {
-            config.extra.push(format!("--listen-client-http-urls={}", transport.url(config.port + 2)));
+        for member in cluster.members_mut().filter(|_| transport == Transport::Plain) {
+            member.flags.push(format!("--listen-client-http-urls={}", transport.url(member.listen.client_port + 2)));
         }
         let flags = flags(&target.binary, plan, own_flags)?;
-        let servers = configs.iter().map(|config| config.spawn().map(Some)).collect::<Result<_, _>>()?;
-        Ok(Members { servers: RefCell::new(servers), configs, transport, flags, ended_cpu: Cell::default(), scratch })
+        cluster.start_all()?;
+        for member in cluster.members_mut() {
+            member.flags.extend_from_slice(&flags);
+            member.is_joining = true;
+        }
+        Ok(Members { cluster: RefCell::new(cluster), transport, flags, ended_cpu: Cell::default(), scratch })
     }
 
     pub fn count(&self) -> usize {
-        self.configs.len()
+        self.cluster.borrow().len()
     }
 
     pub fn url(&self, member: usize) -> String {
-        self.transport.url(self.configs[member].port)
+        self.cluster.borrow()[member].client_url()
     }
 
     pub fn http_url(&self, member: usize) -> String {
-        self.transport.url(self.configs[member].port + 2)
+        self.transport.url(self.cluster.borrow()[member].listen.client_port + 2)
     }
 
     pub fn peer_url(&self, member: usize) -> String {
-        self.transport.url(self.configs[member].port + 1)
+        self.cluster.borrow()[member].peer_url()
     }
 
     /// The directory that contains everything.
@@ -93,34 +96,32 @@ impl Members {
     }
 
     pub fn log_dirs(&self) -> Vec<PathBuf> {
-        self.configs.iter().map(|config| config.data.join("member/wal")).collect()
+        self.cluster.borrow().members().map(|member| member.data.join("member/wal")).collect()
     }
 
-    /// Starts a member that is down, without waiting for it.
+    /// Starts a member that is down with the flags of the load, without waiting for it.
     pub fn spawn(&self, member: usize) -> Result<(), BoxError> {
-        let config = self.configs[member].clone().with(&self.flags).with(["--initial-cluster-state=existing"]);
-        self.servers.borrow_mut()[member] = Some(config.spawn()?);
-        Ok(())
+        Ok(self.cluster.borrow_mut()[member].start()?)
     }
 
     /// Sends SIGKILL and waits for the end of the process.
     pub async fn kill(&self, member: usize) -> Result<(), BoxError> {
         let mut server = self.take(member)?;
         // Not on the other thread: until that runs, the member could answer the open requests.
-        server.signal(Signal::KILL);
+        server.signal(Signal::KILL)?;
         spawn_blocking(move || server.wait()).await??;
         Ok(())
     }
 
     /// Sends SIGTERM and waits for the end of the process.
     pub async fn stop(&self, member: usize) -> Result<(), BoxError> {
-        let server = self.take(member)?;
-        Ok(spawn_blocking(|| server.stop()).await??)
+        let mut server = self.take(member)?;
+        Ok(spawn_blocking(move || server.stop()).await??)
     }
 
     /// Removes the data of a member that is down.
     pub async fn erase(&self, member: usize) -> Result<(), BoxError> {
-        let (data, database) = (self.configs[member].data.clone(), self.database_file(member));
+        let (data, database) = (self.cluster.borrow()[member].data.clone(), self.database_file(member));
         let erase = move || {
             let file = std::fs::File::options().write(true).open(database)?;
             for step in (0..file.metadata()?.len().div_ceil(FREED_BYTES_PER_STEP)).rev() {
@@ -134,21 +135,14 @@ impl Members {
 
     /// Fails with the end of its log if a member has ended by itself.
     pub fn check_running(&self) -> Result<(), BoxError> {
-        for (member, server) in self.servers.borrow_mut().iter_mut().enumerate() {
-            if let Some(server) = server
-                && let Some(status) = server.ended()?
-            {
-                return Err(format!("m{member} has ended with {status}:\n{}", server.tail()).into());
-            }
-        }
-        Ok(())
+        Ok(self.cluster.borrow_mut().check_none_ended()?)
     }
 
     /// The CPU time of all processes so far, and the largest private memory of a running one.
     pub fn cpu_and_private_bytes(&self) -> Result<(Duration, u64), BoxError> {
         let (mut cpu, mut private_bytes) = (self.ended_cpu.get(), 0);
-        for server in self.servers.borrow().iter().flatten() {
-            let usage = Usage::of(server.pid())?;
+        for member in self.cluster.borrow().members().filter(|member| member.is_started()) {
+            let usage = Usage::of(member.pid()?)?;
             cpu += usage.cpu;
             private_bytes = private_bytes.max(usage.anonymous_bytes);
         }
@@ -157,19 +151,19 @@ impl Members {
 
     /// Copies the members' logs to `STEM-m0.log` and so on.
     pub fn save_logs(&self, stem: &Path) -> std::io::Result<()> {
-        for (member, config) in self.configs.iter().enumerate() {
-            std::fs::copy(config.log(), format!("{}-m{member}.log", stem.display()))?;
+        for member in self.cluster.borrow().members() {
+            std::fs::copy(&member.log_file, format!("{}-{}.log", stem.display(), member.name))?;
         }
         Ok(())
     }
 
     fn database_file(&self, member: usize) -> PathBuf {
-        self.configs[member].data.join("member/snap/db")
+        self.cluster.borrow()[member].data.join("member/snap/db")
     }
 
-    fn take(&self, member: usize) -> Result<Server, BoxError> {
-        let server = self.servers.borrow_mut()[member].take().ok_or("the member is down already")?;
-        self.ended_cpu.set(self.ended_cpu.get() + Usage::of(server.pid())?.cpu);
+    fn take(&self, member: usize) -> Result<Member, BoxError> {
+        let server = self.cluster.borrow_mut()[member].detach();
+        self.ended_cpu.set(self.ended_cpu.get() + Usage::of(server.pid()?)?.cpu);
         Ok(server)
     }
 }
