@@ -7,7 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use operator::{Loss, MACHINES_MAX, Machine, Network};
+use operator::{Loss, MACHINES_MAX, Machine, Machines, Network};
+use testkit::cluster::{Address, Member};
 use testkit::faults::firewall;
 
 use crate::BoxError;
@@ -44,13 +45,18 @@ pub fn url(machine: Machine, port: u16) -> String {
     format!("http://{}:{port}", host_name(machine))
 }
 
+/// The value of `--initial-cluster` that lists these machines, whether they have a server or not.
+pub fn initial_cluster(machines: &Machines) -> String {
+    Vec::from_iter(machines.iter().map(|machine| format!("m{machine}={}", url(*machine, PEER_PORT)))).join(",")
+}
+
 /// The reverse of [`url`].
 pub fn machine_in(url: &str) -> Option<Machine> {
     url.strip_prefix("http://m")?.split('.').next()?.parse().ok()
 }
 
 /// The group ID of a machine's server, by which the firewall knows its connections.
-pub fn group(machine: Machine) -> u32 {
+fn group(machine: Machine) -> u32 {
     5000 + u32::from(machine)
 }
 
@@ -93,8 +99,26 @@ impl Loopback {
         SocketAddr::new(if has_ipv6 { IpAddr::V6(ipv6(machine)) } else { IpAddr::V4(ipv4(machine)) }, port)
     }
 
+    /// The member that runs on a machine under the name of `host`. It has the machine's hosts file and group, no
+    /// variable except `PATH`, and no initial cluster yet.
+    pub fn member(&self, machine: Machine, host: Machine, binary: PathBuf, data: PathBuf, log: PathBuf) -> Member {
+        let ip = match self.address(machine, 0).ip() {
+            IpAddr::V4(ip) => ip.to_string(),
+            IpAddr::V6(ip) => format!("[{ip}]"),
+        };
+        let mut member = Member::new(&format!("m{host}"), binary, data, Address::new(ip, CLIENT_PORT, PEER_PORT));
+        member.advertised.host = host_name(host);
+        member.initial_cluster = None;
+        member.log_file = log;
+        member.group = Some(group(machine));
+        let with_hosts = ["unshare", "--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#];
+        member.wrap(with_hosts.map(PathBuf::from).into_iter().chain([self.hosts_file(machine)]));
+        member.wrap(["env", "-i", &format!("PATH={}", std::env::var("PATH").unwrap_or_default())]);
+        member
+    }
+
     /// What the machine has as `/etc/hosts`.
-    pub fn hosts_file(&self, machine: Machine) -> PathBuf {
+    fn hosts_file(&self, machine: Machine) -> PathBuf {
         self.folder.join(format!("hosts-{machine}"))
     }
 

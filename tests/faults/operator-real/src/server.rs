@@ -3,18 +3,14 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
-use operator::{Machine, Observation, Signal};
-use rustix::process::{self, Pid};
+use operator::{Observation, Signal};
 use serde_json::Value;
+use testkit::cluster::{AsMember, Member};
 
 use crate::BoxError;
-use crate::network::group;
-use crate::tools::wait_for;
 
 /// After this time a service manager kills a server that doesn't stop.
 const STOP_MAX: Duration = Duration::from_secs(20);
@@ -26,63 +22,56 @@ const EXIT_NOTICE: &str = "the next line says why";
 
 /// It is killed when dropped.
 pub struct Server {
-    child: Child,
-    /// All processes of a machine append to this file.
-    log: PathBuf,
+    member: Member,
     /// The position in the log at which this process began.
     log_begin: u64,
     /// The position at which the member was last ready. Earlier warnings are out of date.
     log_current: u64,
-    pub is_frozen: bool,
+}
+
+impl AsMember for Server {
+    fn member(&self) -> &Member {
+        &self.member
+    }
+
+    fn member_mut(&mut self) -> &mut Member {
+        &mut self.member
+    }
+}
+
+impl From<Member> for Server {
+    fn from(member: Member) -> Server {
+        Server { member, log_begin: 0, log_current: 0 }
+    }
 }
 
 impl Server {
-    pub fn start(
-        machine: Machine,
-        program: &Path,
-        arguments: &[String],
-        hosts: &Path,
-        log: PathBuf,
-    ) -> Result<Server, BoxError> {
-        let mut output = File::options().create(true).append(true).open(&log)?;
-        writeln!(output, "==== {} {}", program.display(), arguments.join(" "))?;
-        let log_begin = output.metadata()?.len();
-        let child = Command::new("unshare")
-            .args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#])
-            .args([hosts, program])
-            .args(arguments)
-            .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-            .gid(group(machine))
-            .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output)
-            .spawn()?;
-        Ok(Server { child, log, log_begin, log_current: log_begin, is_frozen: false })
+    pub fn start(&mut self) -> Result<(), BoxError> {
+        let mut log = File::options().create(true).append(true).open(&self.member.log_file)?;
+        writeln!(log, "==== {} {}", self.member.binary.display(), self.member.arguments().join(" "))?;
+        self.log_begin = log.metadata()?.len();
+        self.log_current = self.log_begin;
+        Ok(self.member.start()?)
     }
 
+    /// After [`Signal::Stop`] and [`Signal::Kill`], the server is no longer started.
     pub fn signal(&mut self, signal: Signal) -> Result<(), BoxError> {
-        // The ID of a process that was waited for may belong to another one.
-        if self.child.try_wait()?.is_some() {
-            return Ok(());
-        }
-        let number = match signal {
-            Signal::Stop => process::Signal::TERM,
-            Signal::Kill => process::Signal::KILL,
-            Signal::Freeze => process::Signal::STOP,
-            Signal::Thaw => process::Signal::CONT,
-        };
-        process::kill_process(Pid::from_child(&self.child), number)?;
-        self.is_frozen = signal == Signal::Freeze;
-        if signal == Signal::Stop {
-            wait_for(&mut self.child, STOP_MAX)?;
+        match signal {
+            Signal::Stop => {
+                self.member.signal(testkit::server::Signal::TERM)?;
+                self.member.wait_at_most(STOP_MAX)?;
+                self.member.kill()?;
+            }
+            Signal::Kill => self.member.kill()?,
+            Signal::Freeze => self.member.pause()?,
+            Signal::Thaw => self.member.resume()?,
         }
         Ok(())
     }
 
     /// How the process has ended, if it has.
     pub fn end(&mut self) -> Result<Option<Observation>, BoxError> {
-        let Some(status) = self.child.try_wait()? else { return Ok(None) };
+        let Some(status) = self.member.ended()? else { return Ok(None) };
         let log = self.log_from(self.log_begin)?;
         let panic = log.lines().find(|line| PANIC_MARKS.iter().any(|mark| line.contains(mark)));
         Ok(Some(match (panic, status.signal()) {
@@ -93,7 +82,7 @@ impl Server {
     }
 
     pub fn note_ready(&mut self) -> Result<(), BoxError> {
-        self.log_current = fs::metadata(&self.log)?.len();
+        self.log_current = fs::metadata(&self.member.log_file)?.len();
         Ok(())
     }
 
@@ -138,14 +127,6 @@ impl Server {
     }
 
     fn log_from(&self, position: u64) -> Result<String, BoxError> {
-        Ok(String::from_utf8_lossy(&fs::read(&self.log)?[usize::try_from(position)?..]).into_owned())
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if let Err(error) = self.child.kill().and_then(|()| self.child.wait()) {
-            eprintln!("cannot end a server: {error}");
-        }
+        Ok(String::from_utf8_lossy(&fs::read(&self.member.log_file)?[usize::try_from(position)?..]).into_owned())
     }
 }

@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use operator::answers::{LinkFault, Step};
 use operator::{Machine, Machines, Observation, Program, Signal};
+use testkit::cluster::AsMember;
 use testkit::faults::SlowDisk;
+use testkit::server::Scheme;
 
 use crate::BoxError;
-use crate::network::{CLIENT_PORT, Direction, Loopback, PEER_PORT, host_name};
+use crate::network::{Direction, Loopback, host_name};
 use crate::options::Programs;
 use crate::server::Server;
 use crate::tools::{poll, succeed, wait_for};
@@ -32,7 +34,8 @@ pub struct Cluster<'a> {
     pub machines: Machines,
     pub is_secure: bool,
     pub needs_login: bool,
-    servers: BTreeMap<Machine, Server>,
+    /// By the numbers of their machines.
+    servers: testkit::cluster::Cluster<Server>,
     slow_disks: BTreeMap<Machine, SlowDisk>,
     pub faults: Faults,
 }
@@ -77,7 +80,7 @@ impl<'a> Cluster<'a> {
             machines: (1..=size.unwrap_or(3)).collect(),
             is_secure: steps.contains(&Step::Secure),
             needs_login: false,
-            servers: BTreeMap::new(),
+            servers: Default::default(),
             slow_disks: BTreeMap::new(),
             faults: Faults::default(),
         };
@@ -88,7 +91,10 @@ impl<'a> Cluster<'a> {
                 Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"]).arg(disk),
             )?;
             cluster.slow_disks.insert(*machine, SlowDisk::create(&folder.join(format!("slow-disk-{machine}")))?);
+            let server = cluster.new_server(*machine);
+            cluster.servers.insert(usize::from(*machine), server);
         }
+        cluster.servers.set_initial_cluster();
         cluster.write_certificate()?;
         Ok(cluster)
     }
@@ -105,28 +111,11 @@ impl<'a> Cluster<'a> {
         self.folder.join(format!("disk-{machine}"))
     }
 
-    fn scheme(&self) -> &'static str {
-        if self.is_secure { "https" } else { "http" }
-    }
-
-    fn url(&self, machine: Machine, port: u16) -> String {
-        format!("{}://{}:{port}", self.scheme(), host_name(machine))
-    }
-
-    fn arguments(&self, machine: Machine) -> Vec<String> {
-        let listener = |port| format!("{}://{}", self.scheme(), self.loopback.address(machine, port));
-        let members: Vec<String> =
-            self.machines.iter().map(|member| format!("m{member}={}", self.url(*member, PEER_PORT))).collect();
-        let mut arguments = vec![
-            format!("--name=m{machine}"),
-            format!("--data-dir={}/data", self.disk(machine).display()),
-            format!("--listen-client-urls={}", listener(CLIENT_PORT)),
-            format!("--listen-peer-urls={}", listener(PEER_PORT)),
-            format!("--advertise-client-urls={}", self.url(machine, CLIENT_PORT)),
-            format!("--initial-advertise-peer-urls={}", self.url(machine, PEER_PORT)),
-            format!("--initial-cluster={}", members.join(",")),
-            "--bcrypt-cost=4".to_owned(),
-        ];
+    fn new_server(&self, machine: Machine) -> Server {
+        let (binary, data) = (self.programs.path(Program::Current, "etcd"), self.disk(machine).join("data"));
+        let log = self.folder.join(format!("machine-{machine}.log"));
+        let mut member = self.loopback.member(machine, machine, binary, data, log).with(["--bcrypt-cost=4"]);
+        member.wrap(self.slow_disks[&machine].command());
         if self.is_secure {
             let files = [
                 ("cert-file", "cert.pem"),
@@ -135,31 +124,33 @@ impl<'a> Cluster<'a> {
                 ("peer-key-file", "key.pem"),
                 ("peer-trusted-ca-file", "cert.pem"),
             ];
-            arguments.extend(files.map(|(flag, name)| format!("--{flag}={}", self.folder.join(name).display())));
+            member.flags.extend(files.map(|(flag, name)| format!("--{flag}={}", self.folder.join(name).display())));
+            member.listen = member.listen.with_scheme(Scheme::Https);
+            member.advertised = member.advertised.with_scheme(Scheme::Https);
         }
-        arguments
+        member.into()
     }
 
+    fn server(&mut self, machine: Machine) -> &mut Server {
+        &mut self.servers[usize::from(machine)]
+    }
+
+    /// Replaces the process, if there is one.
     pub fn start(&mut self, machine: Machine) -> Result<(), BoxError> {
         self.set_hung(machine, false)?;
-        let mut words =
-            Vec::from_iter(self.slow_disks[&machine].command().iter().map(|word| word.display().to_string()));
-        words.push(self.programs.path(Program::Current, "etcd").display().to_string());
-        words.extend(self.arguments(machine));
-        let log = self.folder.join(format!("machine-{machine}.log"));
-        let server = Server::start(machine, Path::new("env"), &words, &self.loopback.hosts_file(machine), log)?;
-        self.servers.insert(machine, server);
-        Ok(())
+        self.end(machine, Signal::Kill)?;
+        self.server(machine).start()
     }
 
     pub fn end(&mut self, machine: Machine, signal: Signal) -> Result<(), BoxError> {
-        self.servers.remove(&machine).map_or(Ok(()), |mut server| server.signal(signal))
+        let server = self.server(machine);
+        if server.member().is_started() { server.signal(signal) } else { Ok(()) }
     }
 
     /// The machines whose servers have ended by themselves, with how.
     pub fn ended(&mut self) -> Result<BTreeMap<Machine, Observation>, BoxError> {
         let mut ended = BTreeMap::new();
-        for (machine, server) in &mut self.servers {
+        for (machine, server) in self.machines.iter().zip(self.servers.values_mut()) {
             ended.extend(server.end()?.map(|how| (*machine, how)));
         }
         Ok(ended)
@@ -167,12 +158,13 @@ impl<'a> Cluster<'a> {
 
     pub fn running(&mut self) -> Result<Machines, BoxError> {
         let ended = self.ended()?;
-        Ok(self.servers.keys().copied().filter(|machine| !ended.contains_key(machine)).collect())
+        let is_started = |machine: &Machine| self.servers[usize::from(*machine)].member().is_started();
+        Ok(self.machines.iter().copied().filter(is_started).filter(|machine| !ended.contains_key(machine)).collect())
     }
 
     /// Whether the server has come as far as it can without a leader.
     pub fn has_opened_data(&mut self, machine: Machine) -> Result<bool, BoxError> {
-        Ok(self.running()?.contains(&machine) && self.servers[&machine].has_logged("starting etcd server")?)
+        Ok(self.running()?.contains(&machine) && self.server(machine).has_logged("starting etcd server")?)
     }
 
     pub fn set_broken_links(&mut self, links: Vec<(LinkFault, Machine, Machine)>) -> Result<(), BoxError> {
@@ -227,7 +219,8 @@ impl<'a> Cluster<'a> {
     }
 
     fn prepare(&self, program: Program, endpoints: &Machines, words: &[&str]) -> Command {
-        let urls: Vec<String> = endpoints.iter().map(|machine| self.url(*machine, CLIENT_PORT)).collect();
+        let url = |machine: &Machine| self.servers[usize::from(*machine)].member().client_url();
+        let urls: Vec<String> = endpoints.iter().map(url).collect();
         let mut command = Command::new(self.programs.path(program, "etcdctl"));
         command.arg(format!("--endpoints={}", urls.join(",")));
         command.args(self.is_secure.then_some("--cacert=cert.pem"));

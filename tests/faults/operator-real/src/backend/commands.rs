@@ -119,11 +119,10 @@ impl Processes {
 
     /// Starts the staging cluster for as long as the result lives, and pauses or resumes its autopilot.
     fn start_staging(&self, pause_command: &str) -> Result<Server, BoxError> {
-        let mut arguments = self.identity(STAGING, STAGING);
-        arguments.extend(flags::autopilot());
-        arguments.push(format!("--join={}", url(STAGING, CLIENT_PORT)));
-        arguments.extend(["--cluster-size=1", "--initial-cluster-token=staging"].map(str::to_owned));
-        let server = self.launch(STAGING, Program::Current, &arguments)?;
+        let member = self.new_member(STAGING, STAGING, Program::Current).with(flags::autopilot());
+        let join = format!("--join={}", url(STAGING, CLIENT_PORT));
+        let mut server = Server::from(member.with([&join, "--cluster-size=1", "--initial-cluster-token=staging"]));
+        server.start()?;
         let gateway = self.gateway(STAGING, READ_TIMEOUT);
         if !poll(STAGING_MAX, || gateway.state().is_some_and(|state| state.is_ready && state.size == Some(1))) {
             return Err("the staging cluster does not start".into());

@@ -7,9 +7,9 @@ use std::process::Command;
 use operator::damage::{KINDS, spoil};
 use operator::{DiskChange, Machine, Machines, Program, Source};
 
-use super::{Processes, initial_cluster};
+use super::Processes;
 use crate::BoxError;
-use crate::network::{PEER_PORT, url};
+use crate::network::{PEER_PORT, initial_cluster, url};
 use crate::tools::succeed;
 
 impl Processes {
@@ -44,7 +44,8 @@ impl Processes {
             restore.args(["snapshot", "restore"]).arg(&snapshot).arg("--data-dir").arg(self.data_dir(*machine));
             // Like the restore of the simulation.
             restore.arg("--bump-revision=0");
-            restore.arg(format!("--name=m{machine}")).arg(&token).arg(initial_cluster(machines));
+            restore.arg(format!("--name=m{machine}")).arg(&token);
+            restore.arg(format!("--initial-cluster={}", initial_cluster(machines)));
             succeed(restore.arg(format!("--initial-advertise-peer-urls={}", url(*machine, PEER_PORT))))?;
         }
         Ok(())

@@ -15,10 +15,11 @@ use operator::{
     Advice, Backend, ClientEvent, Command, DiskChange, Machine, Machines, Network, Observation, Outcome, Program,
     Service, Setup, Signal, StartMode,
 };
+use testkit::cluster::{AsMember, Member};
 
 use crate::clients::{self, Clients};
 use crate::gateway::Gateway;
-use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback, PEER_PORT, url};
+use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback, initial_cluster};
 use crate::options::Programs;
 use crate::overload::Overload;
 use crate::server::Server;
@@ -86,52 +87,39 @@ impl Processes {
         self.serial
     }
 
-    /// The name, the directory and the URLs.
-    fn identity(&self, machine: Machine, host: Machine) -> Vec<String> {
-        vec![
-            format!("--name=m{host}"),
-            format!("--data-dir={}", self.data_dir(machine).display()),
-            format!("--listen-client-urls=http://{}", self.loopback.address(machine, CLIENT_PORT)),
-            format!("--listen-peer-urls=http://{}", self.loopback.address(machine, PEER_PORT)),
-            format!("--advertise-client-urls={}", url(host, CLIENT_PORT)),
-            format!("--initial-advertise-peer-urls={}", url(host, PEER_PORT)),
-        ]
+    /// A member without the flags that say how it finds its cluster.
+    fn new_member(&self, machine: Machine, host: Machine, program: Program) -> Member {
+        let log = self.logs.join(format!("machine-{machine}.log"));
+        self.loopback.member(machine, host, self.programs.path(program, "etcd"), self.data_dir(machine), log)
     }
 
-    fn arguments(&self, machine: Machine, setup: &Setup) -> Vec<String> {
-        let mut arguments = self.identity(machine, setup.host);
+    fn member_with(&self, machine: Machine, setup: &Setup) -> Member {
+        let mut member = self.new_member(machine, setup.host, setup.program);
         let is_etcd = setup.program.is_etcd();
         match setup.mode {
-            StartMode::ForceNewCluster => arguments.push("--force-new-cluster".to_owned()),
+            StartMode::ForceNewCluster => member.flags.push("--force-new-cluster".to_owned()),
             StartMode::Join { cluster_size } if !is_etcd => {
-                arguments.push(format!("--join=http://{CLUSTER_NAME}:{CLIENT_PORT}"));
-                arguments.push(format!("--cluster-size={cluster_size}"));
+                member.flags.push(format!("--join=http://{CLUSTER_NAME}:{CLIENT_PORT}"));
+                member.flags.push(format!("--cluster-size={cluster_size}"));
             }
             // A restart needs it too, since etcd may have been killed before it had written anything.
-            StartMode::Join { .. } | StartMode::Bootstrap(_) => arguments.push(initial_cluster(&self.bootstrapped)),
+            StartMode::Join { .. } | StartMode::Bootstrap(_) => {
+                member.initial_cluster = Some(initial_cluster(&self.bootstrapped));
+            }
         }
         if !is_etcd {
-            arguments.extend(flags::autopilot());
-            arguments.extend(self.has_etcd_35.then(|| "--compat-version=3.5".to_owned()));
+            member.flags.extend(flags::autopilot());
+            member.flags.extend(self.has_etcd_35.then(|| "--compat-version=3.5".to_owned()));
         }
-        flags::append(&mut arguments, &setup.flags);
-        arguments
+        // With all arguments as flags, the check for contradictions sees the whole command line.
+        member.flags = member.arguments();
+        flags::append(&mut member.flags, &setup.flags);
+        member
     }
-
-    fn launch(&self, machine: Machine, program: Program, arguments: &[String]) -> Result<Server, BoxError> {
-        let log = self.logs.join(format!("machine-{machine}.log"));
-        Server::start(machine, &self.programs.path(program, "etcd"), arguments, &self.loopback.hosts_file(machine), log)
-    }
-}
-
-pub fn initial_cluster(machines: &Machines) -> String {
-    let members: Vec<String> =
-        machines.iter().map(|machine| format!("m{machine}={}", url(*machine, PEER_PORT))).collect();
-    format!("--initial-cluster={}", members.join(","))
 }
 
 fn look_at(server: &mut Server, gateway: Gateway) -> Result<Observation, BoxError> {
-    let state = if server.is_frozen { None } else { gateway.state() };
+    let state = if server.member().is_paused() { None } else { gateway.state() };
     if state.as_ref().is_some_and(|state| state.is_ready) {
         server.note_ready()?;
     }
@@ -157,7 +145,8 @@ impl Backend for Processes {
         }
         self.has_etcd_35 |= setup.program == Program::Etcd35;
         self.loopback.set_host(machine, setup.host).expect("the hosts files are written");
-        let server = self.launch(machine, setup.program, &self.arguments(machine, setup)).expect("the server starts");
+        let mut server = Server::from(self.member_with(machine, setup));
+        server.start().expect("the server starts");
         self.servers.insert(machine, server);
         self.clients.add(machine, self.loopback.address(machine, CLIENT_PORT));
     }

@@ -13,9 +13,8 @@ use serde_json::json;
 use super::files::{Disks, Shell, Tree};
 use super::{Problem, check};
 use crate::BoxError;
-use crate::backend::initial_cluster;
 use crate::gateway::Gateway;
-use crate::network::{CLIENT_PORT, Loopback, PEER_PORT, url};
+use crate::network::{CLIENT_PORT, Loopback, PEER_PORT, initial_cluster, url};
 use crate::options::Programs;
 use crate::server::Server;
 use crate::tools::{poll, succeed};
@@ -168,7 +167,7 @@ impl<'a> Cluster<'a> {
             format!("--name=m{machine}"),
             format!("--initial-advertise-peer-urls={}", url(machine, PEER_PORT)),
             format!("--initial-cluster-token={}", self.token),
-            initial_cluster(&self.hosts[&machine].peers),
+            format!("--initial-cluster={}", initial_cluster(&self.hosts[&machine].peers)),
         ]
     }
 
@@ -177,26 +176,24 @@ impl<'a> Cluster<'a> {
         self.host(machine).server = None;
         let host = &self.hosts[&machine];
         let election_millis = if self.hosts.len() == 1 { 100 } else { 500 };
-        let mut arguments = [self.identity(machine), host.tree.flags()].concat();
-        arguments.extend([
-            format!("--listen-client-urls=http://{}", self.loopback.address(machine, CLIENT_PORT)),
-            format!("--listen-peer-urls=http://{}", self.loopback.address(machine, PEER_PORT)),
-            format!("--advertise-client-urls={}", url(machine, CLIENT_PORT)),
+        let program = self.programs.path(if launch == Launch::Etcd { Program::Etcd37 } else { self.program }, "etcd");
+        let log = self.logs.with_extension(format!("m{machine}.log"));
+        let member = self.loopback.member(machine, machine, program, host.tree.data.clone().into(), log);
+        let mut member = member.with(self.identity(machine)).with(host.tree.flags()).with([
             format!("--election-timeout={election_millis}"),
             format!("--heartbeat-interval={}", election_millis / 5),
             // Otherwise etcd refuses changes of the members for five seconds after each start.
             "--strict-reconfig-check=false".to_owned(),
         ]);
+        member.is_joining = host.is_joining;
         let optional = [
-            (host.is_joining, "--initial-cluster-state=existing"),
             (launch == Launch::Forced, "--force-new-cluster"),
             (self.has_frequent_snapshots, "--snapshot-count=10"),
             (self.has_frequent_snapshots, "--snapshot-catchup-entries=5"),
         ];
-        arguments.extend(optional.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned()));
-        let program = self.programs.path(if launch == Launch::Etcd { Program::Etcd37 } else { self.program }, "etcd");
-        let log = self.logs.with_extension(format!("m{machine}.log"));
-        let server = Server::start(machine, &program, &arguments, &self.loopback.hosts_file(machine), log)?;
+        let optional = optional.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag);
+        let mut server = Server::from(member.with(optional));
+        server.start()?;
         let host = self.host(machine);
         (host.server, host.launch) = (Some(server), launch);
         Ok(())
