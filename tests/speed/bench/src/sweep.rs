@@ -5,7 +5,7 @@ use crate::client::{Dataset, Operation};
 use crate::cluster::{Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::{Filled, Measurement, Watch};
-use crate::plot::{Labels, Series, draw};
+use crate::plot::{Axis, Line, Panel, Picture};
 use crate::table::{Figures, medians};
 use std::path::Path;
 use std::time::Duration;
@@ -225,7 +225,7 @@ pub fn redraw(directory: &Path, machine: &str) -> Result<(), BoxError> {
 fn draw_plots(sweep: &Sweep, directory: &Path, machine: &str) -> Result<(), BoxError> {
     let data = std::fs::read_to_string(directory.join(format!("{}.tsv", sweep.name)))?;
     for plot in sweep.plots {
-        let mut series: Vec<Series> = Vec::new();
+        let mut lines: Vec<Line> = Vec::new();
         for line in data.lines().skip(1) {
             let [size, server, figure, value] = line.split('\t').collect::<Vec<_>>()[..] else {
                 return Err(format!("{}.tsv: {line}", sweep.name).into());
@@ -234,17 +234,47 @@ fn draw_plots(sweep: &Sweep, directory: &Path, machine: &str) -> Result<(), BoxE
                 continue;
             }
             let point = (size.parse()?, value.parse()?);
-            match series.iter_mut().find(|one| one.name == server) {
+            match lines.iter_mut().find(|one| one.name == server) {
                 Some(one) => one.points.push(point),
-                None => series.push(Series { name: server.to_owned(), points: vec![point] }),
+                None => lines.push(Line { name: server.to_owned(), points: vec![point] }),
             }
         }
-        let labels = Labels { title: plot.title, x: sweep.x_name, y: plot.unit, machine };
         let file: String =
             plot.figure.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' }).collect();
-        if let Some(svg) = draw(&labels, &series)? {
+        if let Some(svg) = draw(sweep.x_name, plot, lines, machine)? {
             std::fs::write(directory.join(format!("{}-{file}.svg", sweep.name)), svg)?;
         }
     }
     Ok(())
+}
+
+/// Draws a plot with logarithmic axes. Returns `None` if there are no positive values.
+fn draw(x_name: &str, plot: &Plot, mut lines: Vec<Line>, machine: &str) -> Result<Option<String>, BoxError> {
+    let is_drawable = |value: f64| value > 0.0 && value.is_finite();
+    lines.iter_mut().for_each(|line| line.points.retain(|(x, y)| is_drawable(*x) && is_drawable(*y)));
+    let (mut sizes, mut values): (Vec<f64>, Vec<f64>) = lines.iter().flat_map(|line| line.points.clone()).unzip();
+    sizes.sort_by(f64::total_cmp);
+    sizes.dedup();
+    values.sort_by(f64::total_cmp);
+    let (Some(min), Some(max)) = (values.first(), values.last()) else { return Ok(None) };
+    let panel = Panel::new("", Axis::logarithmic_at(x_name, sizes), Axis::logarithmic(plot.unit, *min, *max), lines);
+    Picture { title: plot.title, machine, panels: vec![panel], columns: 1, panel_size: (640, 390) }.draw().map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plot_names_programs_units_and_machine() {
+        let one = |name: &str, points: &[(f64, f64)]| Line { name: name.to_owned(), points: points.to_vec() };
+        let lines = vec![one("a", &[(1.0, 0.5), (1000.0, 20.0)]), one("b", &[(10.0, f64::NAN), (10.0, 3.0)])];
+        let plot = Plot { figure: "", title: "time", unit: "ms" };
+        let svg = draw("keys", &plot, lines, "2 cores").expect("drawn").expect("there are points");
+        for text in ["time", "keys", "ms", "2 cores", "a", "b", "1,000"] {
+            assert!(svg.contains(&format!("\n{text}\n")), "{text} is missing: {svg}");
+        }
+        assert!(!svg.contains("NaN"));
+        assert_eq!(draw("keys", &plot, Vec::new(), "2 cores").expect("no error"), None);
+    }
 }

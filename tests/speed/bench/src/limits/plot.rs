@@ -3,76 +3,35 @@
 use super::curves::Curve;
 use super::results::Results;
 use crate::BoxError;
-use crate::plot::{COLOURS, GRID};
-use plotters::coord::Shift;
-use plotters::prelude::*;
+use crate::plot::{Axis, Line, Panel, Picture};
 
-const PANEL_SIZE: (u32, u32) = (300, 176);
-const LEGEND_HEIGHT: u32 = 28;
-const TITLE_HEIGHT: u32 = 34;
-const LABEL_WIDTH: u32 = 52;
-const FONT: (&str, i32) = ("sans-serif", 12);
-/// The labels of the y-axis, at the heights 0 to 3.
-const SHARES: [&str; 4] = ["0", "1 %", "10 %", "100 %"];
-/// Each server with the radius of its markers. The reference comes first and is larger, so that both are visible where they are equal.
-const MARKERS: [(usize, u32); 2] = [(1, 5), (0, 3)];
+/// A server breaks if more than this share of the requests fails.
+const LIMIT_PERCENT: f64 = 1.0;
 
 /// Draws at least one curve. All have the same servers.
 pub fn draw(curves: &[(Curve, Results)]) -> Result<String, BoxError> {
+    let panels = curves.iter().map(|(curve, results)| panel(curve, results)).collect();
     let columns = if curves.len().is_multiple_of(3) { 3 } else { curves.len().min(2) };
-    let rows = curves.len().div_ceil(columns);
-    let mut svg = String::new();
-    {
-        let size = (PANEL_SIZE.0 * columns as u32, LEGEND_HEIGHT + PANEL_SIZE.1 * rows as u32);
-        let area = SVGBackend::with_string(&mut svg, size).into_drawing_area();
-        area.fill(&WHITE)?;
-        let (legend, panels) = area.split_vertically(LEGEND_HEIGHT);
-        legend.draw(&Text::new("failed requests:", (8, 9), FONT))?;
-        for (server, radius) in MARKERS {
-            let left = 122 + 85 * server as i32;
-            legend.draw(&Circle::new((left, 14), radius, COLOURS[server].filled()))?;
-            legend.draw(&Text::new(curves[0].1.servers[server].as_str(), (left + 9, 9), FONT))?;
-        }
-        for (panel, (curve, results)) in panels.split_evenly((rows, columns)).iter().zip(curves) {
-            draw_panel(panel, curve, results)?;
-        }
-        area.present()?;
-    }
-    Ok(svg)
+    Picture { title: "Failed requests", machine: "", panels, columns, panel_size: (420, 190) }.draw()
 }
 
 /// The steps are evenly spaced, with the worst at the right.
-fn draw_panel(panel: &DrawingArea<SVGBackend<'_>, Shift>, curve: &Curve, results: &Results) -> Result<(), BoxError> {
-    let (title, body) = panel.split_vertically(TITLE_HEIGHT);
-    title.draw(&Text::new(curve.name.as_str(), (LABEL_WIDTH as i32, 18), ("sans-serif", 15)))?;
-    let last_step = curve.steps.len() - 1;
-    let mut chart = ChartBuilder::on(&body)
-        .margin_top(8)
-        .margin_right(20)
-        .x_label_area_size(36)
-        .y_label_area_size(LABEL_WIDTH)
-        .build_cartesian_2d(0..last_step, 0.0..3.0)?;
-    chart
-        .configure_mesh()
-        .x_labels(curve.steps.len())
-        .y_labels(SHARES.len())
-        .x_label_formatter(&|index| curve.steps[*index].to_string())
-        .y_label_formatter(&|height| SHARES[*height as usize].to_owned())
-        .x_desc(curve.unit)
-        .label_style(FONT)
-        .axis_desc_style(FONT)
-        .bold_line_style(GRID)
-        .max_light_lines(1)
-        .light_line_style(TRANSPARENT)
-        .draw()?;
-    chart.draw_series(DashedLineSeries::new([(0, height(1.0)), (last_step, height(1.0))], 4, 3, BLACK.into()))?;
-    for (server, radius) in MARKERS {
-        let (colour, steps) = (COLOURS[server], results.steps.iter().enumerate());
-        let points = steps.filter_map(|(index, step)| Some((index, height(step.median(server)?.failed_percent()))));
-        chart.draw_series(LineSeries::new(points.clone(), colour.stroke_width(2)))?;
-        chart.draw_series(points.map(|point| Circle::new(point, radius, colour.filled())))?;
-    }
-    Ok(())
+fn panel(curve: &Curve, results: &Results) -> Panel {
+    let x = Axis {
+        name: curve.unit.to_owned(),
+        range: 0.0..(curve.steps.len() - 1) as f64,
+        scale: |index| index,
+        ticks: curve.steps.iter().enumerate().map(|(index, step)| (index as f64, step.to_string())).collect(),
+    };
+    let ticks = [0.0, 1.0, 10.0, 100.0].map(|percent| (percent, format!("{percent} %"))).to_vec();
+    let y = Axis { name: String::new(), range: 0.0..100.0, scale: height, ticks };
+    let line = |(server, name): (usize, &String)| {
+        let steps = results.steps.iter().enumerate();
+        let points = steps.filter_map(|(index, step)| Some((index as f64, step.median(server)?.failed_percent())));
+        Line { name: name.clone(), points: points.collect() }
+    };
+    let lines = results.servers.iter().enumerate().map(line).collect();
+    Panel { limit: Some(LIMIT_PERCENT), ..Panel::new(&curve.name, x, y, lines) }
 }
 
 /// The scale is linear up to 1 %, where a server breaks, and logarithmic above.
