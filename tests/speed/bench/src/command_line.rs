@@ -2,7 +2,7 @@
 
 use bench::failover::Event;
 use bench::limits::{self, neighbour, trial};
-use bench::measurement::sustained::Incident;
+use bench::measurement::kubernetes::Incident;
 use clap::{Arg, ArgAction, Command};
 
 pub fn command() -> Command {
@@ -60,20 +60,9 @@ fn auth() -> Command {
 }
 
 fn kubernetes() -> Command {
-    Command::new("kubernetes")
-        .about("Sends the requests of Kubernetes' API servers, and starts another API server")
-        .arg(switch("cluster", "three members with TLS instead of one"))
-        .arg(option("nodes", "5000", "number of nodes; each renews its lease every 10 s"))
-        .arg(option("pods", "150000", "number of pods, each of 4 KiB"))
-        .args([seconds("30"), rounds("1"), port(), server().required(false).required_unless_present("report")])
-        .next_help_heading("Sustained loads, with compactions, incidents and a verdict")
-        .args(sustained_load())
-}
-
-fn sustained_load() -> Vec<Arg> {
     let load = "a: 100,000 nodes on one member; b: 30,000 nodes on three members with TLS; \
                 fails unless the first program carries it";
-    let load = Arg::new("load").long("load").value_parser(["a", "b"]).help(load);
+    let load = Arg::new("load").long("load").value_parser(["a", "b"]).required_unless_present("report").help(load);
     let report =
         Arg::new("report").long("report").help("measure nothing; judge this saved run, and draw its plot again");
     let omitted = Arg::new("without").long("without").value_delimiter(',');
@@ -90,9 +79,11 @@ fn sustained_load() -> Vec<Arg> {
         option("directory", "target/kubernetes", "where results, plots and logs are kept"),
         machine(),
     ];
-    let short_run = ["cluster", "nodes", "pods", "seconds", "rounds"];
-    let modes = [load.conflicts_with_all(short_run), report.conflicts_with_all(["load", "server"])];
-    modes.into_iter().chain(details.map(|detail| detail.requires("load").conflicts_with_all(short_run))).collect()
+    Command::new("kubernetes")
+        .about("Sends the requests of Kubernetes' API servers, with compactions and incidents, and gives a verdict")
+        .args([load, report.conflicts_with_all(["load", "server"])])
+        .args([port(), server().required(false).required_unless_present("report")])
+        .args(details.map(|detail| detail.requires("load")))
 }
 
 fn database() -> Command {

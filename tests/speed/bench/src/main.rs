@@ -9,12 +9,12 @@ mod command_line;
 use bench::BoxError;
 use bench::auth;
 use bench::client::{Dataset, Operation};
-use bench::cluster::{Setup, Target, Transport};
+use bench::cluster::{Target, Transport};
 use bench::failover::{self, Event};
 use bench::limits::{self, neighbour, trial};
 use bench::load::{self, Load, Pace, Until};
-use bench::measurement::sustained::{self, Incident, Plan};
-use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
+use bench::measurement::kubernetes::{self, Incident, Plan};
+use bench::measurement::{Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
 use bench::rows::{self, Sizes, compare};
 use bench::sweep;
@@ -155,29 +155,17 @@ async fn sweep_all(matches: &ArgMatches) -> Result<(), BoxError> {
     sweep::run(&options, &targets(matches)?).await
 }
 
-async fn kubernetes(matches: &ArgMatches) -> Result<(), BoxError> {
-    let (nodes, pods) = (number(matches, "nodes")?, number(matches, "pods")?);
-    if nodes == 0 || pods == 0 {
-        return Err("--nodes and --pods must be at least 1".into());
-    }
-    let time = Duration::from_secs_f64(number(matches, "seconds")?);
-    let setup = if matches.get_flag("cluster") { Setup::tls(3) } else { Setup::plain(1) };
-    let measurement = Measurement::Kubernetes(Kubernetes { setup, nodes, pods, time });
-    let title = format!("Kubernetes with {nodes} nodes and {pods} pods");
-    compare(&[(title, measurement)], &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await
-}
-
 /// The value of an option that must lie in this range.
 fn bounded(matches: &ArgMatches, name: &str, range: RangeInclusive<f64>) -> Result<f64, BoxError> {
     let value = Some(number(matches, name)?).filter(|value| range.contains(value));
     value.ok_or_else(|| format!("--{name} must be between {} and {}", range.start(), range.end()).into())
 }
 
-fn sustained_plan(matches: &ArgMatches) -> Result<Plan, BoxError> {
+fn kubernetes_plan(matches: &ArgMatches) -> Result<Plan, BoxError> {
     let whole_seconds = |name| bounded(matches, name, 1.0..=86_400.0).map(|secs| Duration::from_secs(secs as u64));
     let omitted = Vec::from_iter(matches.get_many::<String>("without").into_iter().flatten().map(String::as_str));
     Ok(Plan {
-        load: if text(matches, "load") == "a" { sustained::Load::A } else { sustained::Load::B },
+        load: if text(matches, "load") == "a" { kubernetes::Load::A } else { kubernetes::Load::B },
         fraction: bounded(matches, "fraction", 0.001..=10.0)?,
         stored: bounded(matches, "stored", 0.02..=1.0)?,
         length: Duration::from_secs((bounded(matches, "minutes", 0.1..=1440.0)? * 60.0).round() as u64),
@@ -187,22 +175,22 @@ fn sustained_plan(matches: &ArgMatches) -> Result<Plan, BoxError> {
     })
 }
 
-async fn sustained_load(matches: &ArgMatches) -> Result<bool, BoxError> {
+async fn kubernetes_load(matches: &ArgMatches) -> Result<bool, BoxError> {
     let targets = targets(matches)?;
     let flag = |word: &String| match word.split_once('=') {
         Some((name, flag)) if targets.iter().any(|target| target.name == name) => Ok((name.into(), flag.into())),
         _ => Err(format!("--flag {word} does not begin with the name of a server")),
     };
     let disk_gib = matches.contains_id("disk-gib").then(|| bounded(matches, "disk-gib", 0.0..=1e6)).transpose()?;
-    let options = sustained::Options {
-        plan: sustained_plan(matches)?,
+    let options = kubernetes::Options {
+        plan: kubernetes_plan(matches)?,
         port: number(matches, "port")?,
         directory: text(matches, "directory").into(),
         machine: machine(matches)?,
         disk_bytes_max: disk_gib.map(|gib| (gib * f64::from(1 << 30)) as u64),
         flags: matches.get_many("flag").into_iter().flatten().map(flag).collect::<Result<_, _>>()?,
     };
-    sustained::run(&options, &targets).await
+    kubernetes::run(&options, &targets).await
 }
 
 async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
@@ -302,12 +290,9 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("plot", matches)) => sweep::redraw(Path::new(text(matches, "directory")), &machine(matches)?)?,
         Some(("auth", matches)) => return runtime.block_on(auth_costs(matches)),
         Some(("kubernetes", matches)) if matches.contains_id("report") => {
-            return sustained::report(Path::new(text(matches, "report"))).map(exit_code);
+            return kubernetes::report(Path::new(text(matches, "report"))).map(exit_code);
         }
-        Some(("kubernetes", matches)) if matches.contains_id("load") => {
-            return runtime.block_on(sustained_load(matches)).map(exit_code);
-        }
-        Some(("kubernetes", matches)) => runtime.block_on(kubernetes(matches))?,
+        Some(("kubernetes", matches)) => return runtime.block_on(kubernetes_load(matches)).map(exit_code),
         Some(("database", matches)) => runtime.block_on(database(matches))?,
         Some(("overload", matches)) => return runtime.block_on(overload(matches)).map(exit_code),
         Some(("fairness", matches)) => return runtime.block_on(fair_share(matches)).map(exit_code),

@@ -5,7 +5,7 @@ use crate::client::{Dataset, Operation};
 use crate::cluster::{Setup, Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::benchmark::{Call, Endpoints};
-use crate::measurement::{Benchmark, Bulk, Kubernetes, Large, Measurement, Preloaded, Scan, Steady, Watch};
+use crate::measurement::{Benchmark, Bulk, Large, Measurement, Preloaded, Scan, Steady, Watch};
 use crate::table::{self, Figures};
 use std::time::Duration;
 
@@ -48,9 +48,7 @@ const ROWS: [(&str, Row); 42] = [
     ("spread-put-100", |s| Measurement::Spread(load(s, Operation::Put, 100, 9))),
     ("spread-range-100", |s| Measurement::Spread(load(s, Operation::Range, 100, 9))),
     ("ceiling", |s| Measurement::Ceiling(load(s, Operation::Put, 1000, 10))),
-    ("ceiling-kubernetes", |s| {
-        Measurement::KubernetesCeiling(Kubernetes { setup: Setup::tls(3), nodes: 500, pods: 15_000, time: s.time })
-    }),
+    ("ceiling-kubernetes", |s| Measurement::KubernetesCeiling(s.time)),
     ("ending-leases", |_| Measurement::EndingLeases),
     ("put-100-tls", |s| tls(s, Operation::Put, 100, 10)),
     ("range-100-tls", |s| tls(s, Operation::Range, 100, 10)),

@@ -126,7 +126,8 @@ pub fn figures() -> Vec<Suite> {
                  servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
                  bench() { {release}/bench \"$@\" \"${servers[@]}\"; }
                  bench compare --server echo=echo --rows all --rounds 1 --seconds 1
-                 bench kubernetes --nodes 500 --pods 15000 --seconds 5
+                 bench kubernetes --load b --fraction 0.02 --minutes 2 --compact-every 15 --interval 10 \\
+                     --directory {cache}/kubernetes-load
                  bench database --keys 200000 --maintenance
                  bench auth --rounds 1 --seconds 1
                  bench sweep --names clients,members --rounds 1 --seconds 1 --directory {cache}/sweeps",

@@ -5,7 +5,7 @@ mod bulk;
 mod ceiling;
 mod ending_leases;
 mod filled;
-mod kubernetes;
+pub mod kubernetes;
 mod large;
 mod maintenance;
 mod preloaded;
@@ -18,7 +18,6 @@ mod watch;
 pub use self::benchmark::Benchmark;
 pub use self::bulk::Bulk;
 pub use self::filled::Filled;
-pub use self::kubernetes::{Kubernetes, sustained};
 pub use self::large::Large;
 pub use self::preloaded::Preloaded;
 pub use self::scans::Scan;
@@ -59,8 +58,8 @@ pub enum Measurement {
     Watch(Watch),
     Large(Large),
     Preloaded(Preloaded),
-    Kubernetes(Kubernetes),
-    KubernetesCeiling(Kubernetes),
+    /// Changes of pods through the API servers of Kubernetes, for this time.
+    KubernetesCeiling(Duration),
     /// Starts a member and sends it nothing.
     Idle,
 }
@@ -91,12 +90,7 @@ impl Measurement {
             Measurement::Watch(watch) => watch.run(&Cluster::start(target, 1, port).await?).await,
             Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Preloaded(preloaded) => preloaded.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Kubernetes(kubernetes) => {
-                kubernetes.run(Cluster::start_with(target, kubernetes.setup, port).await?).await
-            }
-            Measurement::KubernetesCeiling(kubernetes) => {
-                kubernetes.ceiling(Cluster::start_with(target, kubernetes.setup, port).await?).await
-            }
+            Measurement::KubernetesCeiling(time) => kubernetes::ceiling::run(target, port, time).await,
             Measurement::Idle => idle(&Cluster::start(target, 1, port).await?).await,
         }
     }

@@ -1,11 +1,11 @@
 //! The watchers of the API servers. Each follows one kind from before the load until the end marker. If its member is killed, it
 //! resumes at another one, or when that one is back.
 
-use super::super::API_SERVERS;
-use super::super::api_server::{op, prefix_end};
+use super::API_SERVERS;
 use super::connections::{ClientId, Link};
 use super::keys::{END_MARKER, Kind, QUIET_KINDS, Stamp, number_of, quiet_prefix};
 use super::ledger::Stored;
+use super::requests::{op, prefix_end};
 use super::run::{RETRY_PAUSE, Run};
 use super::sequence::Sequence;
 use crate::BoxError;

@@ -1,8 +1,7 @@
 //! The connections of the API servers. Each has a client for each kind of object, and each client has a connection to every
 //! member. A client calls the connected members in turn, as Go's client does.
 
-use super::super::API_SERVERS;
-use super::super::api_server::CLIENTS;
+use super::{API_SERVERS, CLIENTS};
 use crate::BoxError;
 use crate::grpc::{Connection, Route};
 use crate::measurement::bulk;

@@ -4,6 +4,8 @@ use super::keys::Kind;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+/// Each node renews its lease at this interval, as kubelets do.
+const RENEWAL_INTERVAL_SECS: f64 = 10.0;
 /// The TTL of events is this share of the run. Kubernetes keeps them for an hour, but a new leader gives each lease its full
 /// TTL again. With that TTL, no event would expire after the kill.
 const EVENT_TTL_SHARE: f64 = 1.0 / 12.0;
@@ -85,7 +87,7 @@ impl Plan {
     pub fn writes_per_sec(&self, kind: Kind) -> f64 {
         let size = self.size();
         let full = match kind {
-            Kind::NodeLease => size.nodes / super::super::RENEWAL_INTERVAL_SECS,
+            Kind::NodeLease => size.nodes / RENEWAL_INTERVAL_SECS,
             Kind::Pod => size.pod_writes_per_sec,
             Kind::Event => size.events_per_sec,
             Kind::Other => 0.0,

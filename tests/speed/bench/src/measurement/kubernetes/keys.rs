@@ -1,6 +1,6 @@
 //! The keys and values of the objects. Both follow from an object's kind, number and version, so nobody has to store them.
 
-use super::super::api_server::WATCHES;
+use super::WATCHES;
 use bytes::{Buf, BufMut, Bytes};
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Large reads: all objects of a kind, and a backup. Both are checked as they arrive, and not kept. Each has a thread of its own,
 //! so that the load waits for the server and not for this program.
 
-use super::super::api_server::prefix_end;
 use super::keys::{END_MARKER, Kind, Values, number_of};
 use super::ledger::Stored;
+use super::requests::prefix_end;
 use crate::BoxError;
 use crate::grpc::{Connection, Stream};
 use bytes::Bytes;

@@ -1,11 +1,12 @@
 //! The writes of the API servers, in an open loop: each begins when it is due, whatever has become of the earlier ones.
+//! Only [`saturate`] has a closed loop.
 
-use super::super::API_SERVERS;
-use super::super::api_server::put_if_with_lease;
+use super::API_SERVERS;
 use super::connections::{ClientId, Link};
 use super::keys::{Kind, Stamp, scattered};
 use super::ledger::Stored;
 use super::plan::Plan;
+use super::requests::put_if;
 use super::run::Run;
 use crate::BoxError;
 use prost::Message;
@@ -24,17 +25,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the writes of this many seconds are open, further ones fail without being sent. This bounds the generator's
 /// memory.
 const BACKLOG_SECS_MAX: f64 = 10.0;
+/// Concurrent changes of pods that keep a cluster busy.
+const SATURATING_WRITES: usize = 300;
 
 /// Sends the writes of one kind, in turn through all API servers. Returns when all have ended.
 pub async fn write(run: &Rc<Run>, kind: Kind) -> Result<(), BoxError> {
     let per_sec = run.plan.writes_per_sec(kind);
     let backlog_max = (per_sec * BACKLOG_SECS_MAX).ceil() as usize;
-    let writer = Rc::new(Writer {
-        run: run.clone(),
-        kind,
-        initial_count: run.plan.initial_count(kind),
-        leases: Default::default(),
-    });
+    let writer = Writer::new(run, kind);
     let (mut writes, mut now) = (JoinSet::new(), run.now());
     for step in 0..run.plan.writes(kind) {
         let due = Duration::from_secs_f64(step as f64 / per_sec);
@@ -54,6 +52,22 @@ pub async fn write(run: &Rc<Run>, kind: Kind) -> Result<(), BoxError> {
     }
     writes.join_all().await;
     Ok(())
+}
+
+/// Changes pods as quickly as the store allows, for the length of the run. Returns the number of writes.
+pub async fn saturate(run: &Rc<Run>) -> usize {
+    let (writer, mut writes, mut count) = (Writer::new(run, Kind::Pod), JoinSet::new(), 0);
+    while run.now() < run.plan.length {
+        writes.spawn_local(writer.clone().write(count, run.now()));
+        count += 1;
+        if writes.len() == SATURATING_WRITES
+            && let Some(Err(why)) = writes.join_next().await
+        {
+            run.failure(why);
+        }
+    }
+    writes.join_all().await;
+    count
 }
 
 pub fn lease_reuse_time(plan: &Plan) -> Duration {
@@ -83,6 +97,11 @@ struct SharedLease {
 }
 
 impl Writer {
+    fn new(run: &Rc<Run>, kind: Kind) -> Rc<Writer> {
+        let initial_count = run.plan.initial_count(kind);
+        Rc::new(Writer { run: run.clone(), kind, initial_count, leases: Default::default() })
+    }
+
     async fn write(self: Rc<Self>, step: usize, due: Duration) {
         let (run, kind) = (&self.run, self.kind);
         let id = ClientId { api_server: step % API_SERVERS, client: kind as usize };
@@ -125,7 +144,7 @@ impl Writer {
         let lease = if kind == Kind::Event { Box::pin(self.lease(link, id)).await? } else { 0 };
         loop {
             let value = run.values.make(kind, number, Stamp { due: Some(due), version: known.version + 1 });
-            let response = link.txn(&put_if_with_lease(kind.key(number), known.revision, value, lease)).await?;
+            let response = link.txn(&put_if(kind.key(number), known.revision, value, lease)).await?;
             if response.succeeded {
                 return Ok(response.header.unwrap_or_default().revision);
             }

@@ -86,6 +86,10 @@ impl Members {
         self.cluster.borrow()[member].peer_url()
     }
 
+    pub fn pids(&self) -> Result<Vec<u32>, String> {
+        self.cluster.borrow().members().map(Member::pid).collect()
+    }
+
     /// The directory that contains everything.
     pub fn directory(&self) -> &Path {
         self.scratch.path()

@@ -1,8 +1,8 @@
 //! Writes the objects that exist when the load begins.
 
-use super::super::api_server::op;
 use super::connections::ClientId;
 use super::keys::{Kind, Stamp, scattered};
+use super::requests::op;
 use super::run::Run;
 use super::writers::{EVENTS_PER_LEASE, grant, lease_reuse_time};
 use crate::BoxError;

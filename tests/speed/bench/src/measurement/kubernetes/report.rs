@@ -1,6 +1,6 @@
 //! The results of a run as text.
 
-use super::super::super::MIB;
+use super::super::MIB;
 use super::results::{IncidentRecord, Interval, Results};
 use super::verdict;
 use crate::table::Figures;

@@ -126,13 +126,13 @@ async fn listed(url: &str, peer_url: &str) -> Result<Option<(u64, bool)>, BoxErr
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+pub enum Role {
     Leader,
     Follower,
 }
 
 /// The number and the ID of a connected member with this role.
-async fn find_member(run: &Run, role: Role) -> Result<(usize, u64), BoxError> {
+pub async fn find_member(run: &Run, role: Role) -> Result<(usize, u64), BoxError> {
     for member in run.connections.connected_members() {
         let status = status(&run.members.url(member)).await?;
         let id = status.header.unwrap_or_default().member_id;
