@@ -8,6 +8,7 @@ mod eventually;
 pub mod faults;
 pub mod gateway;
 mod golden;
+pub mod history;
 pub mod http;
 pub mod ports;
 pub mod process;

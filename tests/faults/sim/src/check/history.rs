@@ -1,19 +1,11 @@
-//! The responses that clients received. Every response contains a revision, and revisions order the changes. So the
-//! history is linearizable if each response agrees with the model at its revision, and if revisions never contradict
-//! real time: a request that began after a response must see at least its revision, and a write must get a higher one.
+//! Checks the responses that clients received with [`testkit::history`]. The model knows the changes.
 
 use bytes::Bytes;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
+use testkit::history::{Access, Invocation, Outcome, RevisionOrder};
 
 use crate::model::Model;
-
-/// A request in progress.
-#[derive(Clone, Debug)]
-pub struct Invocation {
-    /// The highest revision in any response before the request began.
-    floor: i64,
-}
 
 /// A response that can be checked.
 #[derive(Clone, Debug)]
@@ -31,59 +23,44 @@ pub enum Response {
 /// All responses so far.
 #[derive(Debug, Default)]
 pub struct History {
-    highest: i64,
+    order: RevisionOrder,
     pub writes: u64,
     pub reads: u64,
 }
 
 impl History {
     pub fn invoke(&self) -> Invocation {
-        Invocation { floor: self.highest }
+        self.order.invoke()
     }
 
     /// Checks a response that has just arrived.
     pub fn check_response(&mut self, invocation: &Invocation, response: &Response, model: &Model) {
-        let mut floor = invocation.floor;
-        let (revision, wrote) = match response {
+        let check_key = |key: &Bytes, outcome: Outcome<Bytes>, revision: i64| {
+            let checked = outcome.check(revision, |at| model.last_change(key, at));
+            checked.unwrap_or_else(|why| panic!("{why}: {response:?}"));
+            (revision, outcome.access())
+        };
+        let (revision, access) = match response {
             Response::Range { request, kvs, revision } => {
                 let at = if request.revision > 0 { request.revision } else { *revision };
                 assert!(at <= *revision, "a read at {at} with header revision {revision}");
                 check_range(request, kvs, at, model);
-                if request.serializable {
-                    floor = 0;
-                }
-                (*revision, false)
+                (*revision, if request.serializable { Access::StaleRead } else { Access::Read })
             }
-            Response::Put { key, value, revision } => {
-                let found = model.changes_at(*revision).iter().any(|c| c.key == key && c.value.as_ref() == Some(value));
-                assert!(found, "lost write: put {key:?}={value:?} was acknowledged at revision {revision}");
-                (*revision, true)
-            }
-            Response::Delete { key, deleted, revision } => {
-                let found = model.changes_at(*revision).iter().any(|c| c.key == key && c.value.is_none());
-                assert!(*deleted == 0 || found, "lost write: deletion of {key:?} was acknowledged at {revision}");
-                assert!(
-                    *deleted > 0 || model.mod_revision(key, *revision) == 0,
-                    "nothing was deleted, but {key:?} exists at {revision}"
-                );
-                (*revision, *deleted > 0)
-            }
+            Response::Put { key, value, revision } => check_key(key, Outcome::Wrote(Some(value.clone())), *revision),
+            Response::Delete { key, deleted: 0, revision } => check_key(key, Outcome::Found(None), *revision),
+            Response::Delete { key, revision, .. } => check_key(key, Outcome::Wrote(None), *revision),
             Response::ComparisonFailed { key, seen, found, revision } => {
                 let request = RangeRequest { key: key.clone(), ..RangeRequest::default() };
                 check_range(&request, found, *revision, model);
                 let mod_revision = model.mod_revision(key, *revision);
                 assert_ne!(mod_revision, *seen, "a comparison failed that is true at revision {revision}");
-                (*revision, false)
+                (*revision, Access::Read)
             }
         };
-        assert!(
-            revision >= floor,
-            "stale: answered at revision {revision}, {floor} was seen before the request: {response:?}"
-        );
-        assert!(!wrote || revision > floor, "a write got revision {revision} after {floor} was seen: {response:?}");
+        self.order.respond(*invocation, access, revision).unwrap_or_else(|why| panic!("{why}: {response:?}"));
         assert!(revision <= model.revision, "revision {revision} is ahead of what is committed, {}", model.revision);
-        self.highest = self.highest.max(revision);
-        if wrote {
+        if access == Access::Write {
             self.writes += 1;
         } else {
             self.reads += 1;

@@ -5,7 +5,7 @@ mod leases;
 mod raft;
 mod watch;
 
-pub use history::{History, Invocation, Response};
+pub use history::{History, Response};
 pub use leases::LeaseCheck;
 pub use raft::Consensus;
 pub use watch::{WatchCheck, WatchFilter};

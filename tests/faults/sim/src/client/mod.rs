@@ -14,8 +14,8 @@ use proto::etcdserverpb::{InternalRaftRequest, RangeRequest, RequestHeader, V2Re
 use rng::Rng;
 use state::Version;
 use state::quota::Quota;
+use testkit::history::Invocation;
 
-use crate::check::Invocation;
 use crate::event_counts::EventKind;
 use crate::member::Running;
 use crate::options::InjectedBug;

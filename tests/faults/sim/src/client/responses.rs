@@ -6,9 +6,10 @@ use node::NodeResponse;
 use proto::etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse, response_op};
 use proto::mvccpb::KeyValue;
 use state::{ApplyError, ApplyResponse};
+use testkit::history::Invocation;
 
 use super::{Op, PendingRequest};
-use crate::check::{Invocation, Response};
+use crate::check::Response;
 use crate::event_counts::EventKind;
 use crate::options::InjectedBug;
 use crate::scenario::CallResult;

@@ -318,11 +318,10 @@ impl Model {
         self.range(&request, revision).first().map_or(0, |(_, version)| version.revision)
     }
 
-    /// The changes at one revision.
-    pub fn changes_at(&self, revision: i64) -> &[Change] {
-        let from = self.changes.partition_point(|change| change.revision < revision);
-        let to = self.changes.partition_point(|change| change.revision <= revision);
-        &self.changes[from..to]
+    /// The revision and the value of a key's last change up to a revision. A deletion has no value.
+    pub fn last_change(&self, key: &Bytes, revision: i64) -> Option<(i64, Option<Bytes>)> {
+        let version = self.keys.get(key)?.iter().rfind(|version| version.revision <= revision)?;
+        Some((version.revision, version.value.clone()))
     }
 
     /// The changes from a revision on.

@@ -1,12 +1,11 @@
-//! Records what clients and watchers saw, and checks it. Each response has a revision, and revisions order the changes.
-//! So the history is linearizable if each response agrees with the changes up to its revision, and revisions never
-//! contradict real time: a call that begins after a response sees at least its revision, and a write that begins after
-//! it gets a higher one. The changes are those that watchers received. All watchers must have received the same
-//! changes, without a gap, and these must include all acknowledged writes.
+//! Records what clients and watchers saw, and checks it with [`testkit::history`]. The changes are those that watchers
+//! received. All watchers must have received the same changes, without a gap, and these must include all acknowledged
+//! writes.
 
 use super::linear::{self, Action, Operation, Value, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
+use testkit::history::{Access, Invocation, Outcome, RevisionOrder};
 
 /// The number of violations that are described.
 const KEPT: usize = 20;
@@ -39,8 +38,7 @@ pub struct Record {
 #[derive(Clone, Copy, Debug)]
 pub struct PendingCall {
     at: u64,
-    /// The highest revision in any response before the call.
-    floor: i64,
+    invocation: Invocation,
 }
 
 /// The events that a watcher of a prefix received.
@@ -56,7 +54,7 @@ pub struct PrefixEvents {
 #[derive(Debug)]
 pub struct History {
     start: Instant,
-    highest: i64,
+    order: RevisionOrder,
     records: Vec<Record>,
     /// The changes by revision, as the first watcher received them.
     changes: BTreeMap<i64, Vec<Change>>,
@@ -77,7 +75,7 @@ impl Default for History {
     fn default() -> History {
         History {
             start: Instant::now(),
-            highest: 0,
+            order: RevisionOrder::default(),
             records: vec![],
             changes: BTreeMap::new(),
             prefixes: vec![],
@@ -107,27 +105,23 @@ impl History {
     }
 
     pub fn begin(&self) -> PendingCall {
-        PendingCall { at: self.now(), floor: self.highest }
+        PendingCall { at: self.now(), invocation: self.order.invoke() }
     }
 
     /// The highest revision in any response.
     pub fn highest(&self) -> i64 {
-        self.highest
+        self.order.highest()
     }
 
     /// Records a response. Checks the real-time order now, and everything else at the end.
     pub fn answer(&mut self, begun: PendingCall, key: &str, action: Action, revision: i64, linearizable: bool) {
-        let (ended, floor) = (self.now(), begun.floor);
-        // Deleting a missing key creates no revision.
-        let wrote = matches!(action, Action::Write(Some(_)) | Action::Swap { .. });
-        if linearizable && (revision < floor || (wrote && revision == floor)) {
-            self.violation(format!(
-                "{action:?} of {key} returned revision {revision}, but {floor} was seen before its start"
-            ));
+        let ended = self.now();
+        let access = if linearizable { outcome(action).access() } else { Access::StaleRead };
+        if let Err(why) = self.order.respond(begun.invocation, access, revision) {
+            self.violation(format!("{action:?} of {key}: {why}"));
         }
-        self.highest = self.highest.max(revision);
         self.answered += 1;
-        self.written += usize::from(wrote);
+        self.written += usize::from(access == Access::Write);
         let record =
             Record { key: key.to_owned(), action, began: begun.at, ended: Some(ended), revision, linearizable };
         self.records.push(record);
@@ -144,7 +138,7 @@ impl History {
     }
 
     pub fn bulk(&mut self, key: String, revision: i64) {
-        self.highest = self.highest.max(revision);
+        self.order.note(revision);
         self.answered += 1;
         self.bulk.push((key, revision));
     }
@@ -207,8 +201,8 @@ impl History {
             }
         }
         let last = revisions.last().copied().unwrap_or_default();
-        if last < self.highest {
-            self.violation(format!("a response had revision {}, but watchers received at most {last}", self.highest));
+        if last < self.highest() {
+            self.violation(format!("a response had revision {}, but watchers received at most {last}", self.highest()));
         }
     }
 
@@ -254,19 +248,9 @@ impl History {
         let mut wrong = Vec::new();
         for record in self.records.iter().filter(|record| record.ended.is_some()) {
             let changes = registers.get(record.key.as_str()).map_or(&[][..], Vec::as_slice);
-            let known = changes.partition_point(|(revision, _)| *revision <= record.revision);
-            let last = changes[..known].last();
-            let before = changes[..known].iter().rev().find(|(revision, _)| *revision < record.revision);
-            let (value, before) = (last.and_then(|(_, v)| *v), before.and_then(|(_, v)| *v));
-            let written = last.is_some_and(|(revision, _)| *revision == record.revision);
-            let right = match record.action {
-                Action::Read(seen) => seen == value,
-                Action::Write(Some(new)) => written && value == Some(new),
-                Action::Write(None) => value.is_none(),
-                Action::Swap { expected, new, .. } => written && value == Some(new) && before == expected,
-            };
-            if !right {
-                wrong.push(format!("{record:?}, but watchers received {last:?} after {before:?}"));
+            let last_change = |at| changes[..changes.partition_point(|(revision, _)| *revision <= at)].last().copied();
+            if let Err(why) = outcome(record.action).check(record.revision, last_change) {
+                wrong.push(format!("{why}: {record:?}"));
             }
         }
         wrong.into_iter().for_each(|text| self.violation(text));
@@ -306,6 +290,16 @@ impl History {
                 }
             }
         }
+    }
+}
+
+fn outcome(action: Action) -> Outcome<u64> {
+    match action {
+        Action::Read(seen) => Outcome::Found(seen),
+        // Deleting a missing key creates no revision.
+        Action::Write(None) => Outcome::Found(None),
+        Action::Write(value) => Outcome::Wrote(value),
+        Action::Swap { expected, new, .. } => Outcome::Swapped { expected, new },
     }
 }
 
