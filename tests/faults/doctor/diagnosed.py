@@ -136,5 +136,5 @@ class DiagnosedCluster(Cluster):
         return [each for each in self.await_all(f"{title} is named", has_it, 15 * self.slack, asked) if not each["past"]]
 
     def expect_nothing(self) -> None:
-        """The fault that was just mended may be reported as past."""
+        """The fault that was just fixed may be reported as past."""
         self.await_all("nothing is reported", lambda findings: all(each["past"] for each in findings), 120, min(self.servers))

@@ -1,4 +1,4 @@
-"""The faults. Each brings one about, expects its finding, and mends it; the caller then expects no finding."""
+"""The faults. Each brings one about, expects its finding, and fixes it; the caller then expects no finding."""
 
 import json
 import os

@@ -53,7 +53,7 @@ async fn damage_in_the_middle_of_the_log_is_found_before_the_scrub_comes() {
     file.write_all_at(b"broken", offset as u64).expect("written");
     let refusal = until("a refusal", async || verdict(&server).await.err()).await;
     assert!(refusal.contains("its log is damaged"), "{refusal}");
-    until("the member has mended its log", async || verdict(&server).await.ok()).await;
+    until("the member has fixed its log", async || verdict(&server).await.ok()).await;
     server.stop();
     let server = Server::start(&data, &[]).await;
     assert_eq!(etcdctl(server.port, &["get", "k"]), Ok("k\nlater\n".to_owned()));

@@ -28,8 +28,8 @@ pub enum Step {
     /// Asks `doctor` how many may fail. If that is as many as these, it kills them, and starts them again.
     MayFail(Machines),
     /// Ends all faults, and starts the servers that have ended.
-    Mend,
-    /// Mends, and restarts the members in turn under load, each after `can-stop --wait`. It asks `doctor` all along.
+    Fix,
+    /// Fixes all faults, and restarts the members in turn under load, each after `can-stop --wait`. It asks `doctor` all along.
     Roll,
 }
 
@@ -68,7 +68,7 @@ pub fn generate(seed: u64) -> Vec<Step> {
         questions.push(Step::MayFail(rng.some(&all, count)));
     }
     steps.extend(rng.shuffled(questions));
-    steps.push(Step::Mend);
+    steps.push(Step::Fix);
     steps
 }
 
@@ -102,7 +102,7 @@ impl fmt::Display for Step {
             Step::Wait(millis) => write!(out, "wait {millis}"),
             Step::CanStop(one) => write!(out, "can-stop {one}"),
             Step::MayFail(all) => write!(out, "may-fail {}", list(all)),
-            Step::Mend => write!(out, "mend"),
+            Step::Fix => write!(out, "fix"),
             Step::Roll => write!(out, "roll"),
         }
     }
@@ -119,7 +119,7 @@ fn parse_step(text: &str) -> Result<Step, String> {
         ["wait", millis] => Step::Wait(number(millis)?),
         ["can-stop", one] => Step::CanStop(machine(one)?),
         ["may-fail", all] => Step::MayFail(machines(all)?),
-        ["mend"] => Step::Mend,
+        ["fix"] => Step::Fix,
         ["roll"] => Step::Roll,
         _ => return Err("is unknown, or has a wrong number of arguments".to_owned()),
     })

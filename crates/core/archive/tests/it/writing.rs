@@ -88,7 +88,7 @@ fn another_member_replaces_a_snapshot_whose_author_differs_or_was_removed() {
         );
         cluster.put(1);
         cluster.run(&mut successor, 1);
-        // A repair of the author doesn't mend its snapshot.
+        // A repair of the author doesn't fix its snapshot.
         cluster.first_condition = MemberCondition::Sound;
         successor.is_leader = true;
         cluster.run(&mut successor, 60);

@@ -71,7 +71,7 @@ impl Run<'_> {
     }
 
     fn found(&mut self) -> Result<(), Problem> {
-        self.mend()?;
+        self.fix()?;
         if self.cluster.is_secure {
             self.insist(&["user", "add", ROOT_LOGIN])?;
             self.insist(&["role", "add", "root"])?;
@@ -105,7 +105,7 @@ impl Run<'_> {
             Step::Wait(millis) => std::thread::sleep(Duration::from_millis(*millis)),
             Step::CanStop(machine) if exists(machine) => self.stop_if_safe(*machine)?,
             Step::MayFail(machines) if machines.iter().all(exists) => self.kill_if_tolerated(machines)?,
-            Step::Mend => self.mend()?,
+            Step::Fix => self.fix()?,
             Step::Roll => self.roll()?,
             // The set-up has happened, and other steps name a machine that this cluster lacks.
             _ => {}
@@ -123,7 +123,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn mend(&mut self) -> Result<(), Problem> {
+    fn fix(&mut self) -> Result<(), Problem> {
         self.cluster.set_broken_links(Vec::new())?;
         let running = self.cluster.running()?;
         // Such a server may have met the full disk already, and end only later.
@@ -186,7 +186,7 @@ impl Run<'_> {
     }
 
     fn roll(&mut self) -> Result<(), Problem> {
-        self.mend()?;
+        self.fix()?;
         let mut load: Option<Child> = None;
         for machine in self.cluster.machines.clone() {
             if load.as_mut().map(Child::try_wait).transpose()?.is_none_or(|status| status.is_some()) {
@@ -202,7 +202,7 @@ impl Run<'_> {
             self.judge_findings(Some(machine))?;
             self.cluster.start(machine)?;
         }
-        self.mend()?;
+        self.fix()?;
         self.judge_findings(None)?;
         load.map(|mut load| wait_for(&mut load, Duration::ZERO)).transpose()?;
         Ok(())
@@ -280,7 +280,7 @@ impl Run<'_> {
         self.eventually(check, &format!("m{machine} takes no write"), |run| run.takes_write(machine))
     }
 
-    /// A member with a broken link may not reach the leader. It then serves only after [`Step::Mend`].
+    /// A member with a broken link may not reach the leader. It then serves only after [`Step::Fix`].
     fn await_start(&mut self, machine: Machine) -> Result<(), Problem> {
         if !self.cluster.faults.has_broken_link(machine) {
             return self.await_write_at(machine, check::COMES_BACK);
