@@ -1,7 +1,7 @@
 //! The subcommands of `bench` and their options.
 
 use bench::failover::Event;
-use bench::limits::{self, neighbour, trial};
+use bench::limits::{self, experiment, neighbour};
 use bench::measurement::kubernetes::Incident;
 use clap::{Arg, ArgAction, Command};
 
@@ -162,9 +162,10 @@ fn limits_commands() -> [Command; 3] {
                 .help("most rounds of a step in doubt"),
         )
         .arg(option("parallel", "4", "number of steps at a time, in curves that need little CPU time"));
-    let trial = Command::new(trial::SUBCOMMAND).args(["curve", "step", "server", "clients", "logs"].map(Arg::new));
+    let experiment =
+        Command::new(experiment::SUBCOMMAND).args(["curve", "step", "server", "clients", "logs"].map(Arg::new));
     let neighbour = Command::new(neighbour::SUBCOMMAND).arg(Arg::new("threads"));
-    [limits, trial.hide(true), neighbour.hide(true)]
+    [limits, experiment.hide(true), neighbour.hide(true)]
 }
 
 /// The options that describe a load of small requests.

@@ -11,7 +11,7 @@ use bench::auth;
 use bench::client::{Dataset, Operation};
 use bench::cluster::{Target, Transport};
 use bench::failover::{self, Event};
-use bench::limits::{self, neighbour, trial};
+use bench::limits::{self, experiment, neighbour};
 use bench::load::{self, Load, Pace, Until};
 use bench::measurement::kubernetes::{self, Incident, Plan};
 use bench::measurement::{Measurement, SharedDatabase};
@@ -271,9 +271,9 @@ fn find_limits(matches: &ArgMatches) -> Result<bool, BoxError> {
     limits::run(&curves, &options)
 }
 
-async fn limits_trial(matches: &ArgMatches) -> Result<(), BoxError> {
+async fn limits_experiment(matches: &ArgMatches) -> Result<(), BoxError> {
     let [server, clients, logs] = ["server", "clients", "logs"].map(|name| Path::new(text(matches, name)));
-    trial::run(text(matches, "curve"), number(matches, "step")?, server, clients, logs).await
+    experiment::run(text(matches, "curve"), number(matches, "step")?, server, clients, logs).await
 }
 
 fn exit_code(has_passed: bool) -> ExitCode {
@@ -298,7 +298,7 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("fairness", matches)) => return runtime.block_on(fair_share(matches)).map(exit_code),
         Some(("failover", matches)) => return runtime.block_on(failures(matches)).map(exit_code),
         Some(("limits", matches)) => return find_limits(matches).map(exit_code),
-        Some((trial::SUBCOMMAND, matches)) => runtime.block_on(limits_trial(matches))?,
+        Some((experiment::SUBCOMMAND, matches)) => runtime.block_on(limits_experiment(matches))?,
         Some((neighbour::SUBCOMMAND, matches)) => neighbour::spin(number(matches, "threads")?),
         Some(("echo", matches)) => bench::echo::serve(number(matches, "port")?)?,
         _ => {

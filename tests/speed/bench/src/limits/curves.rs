@@ -47,7 +47,7 @@ pub enum CrowdKind {
 }
 
 impl FaultKind {
-    /// Whether a trial uses all the CPU time that it can get, so that no other may run beside it.
+    /// Whether an experiment uses all the CPU time that it can get, so that no other may run beside it.
     pub fn needs_whole_machine(self) -> bool {
         matches!(self, FaultKind::BusyNeighbour | FaultKind::Crowd(_))
     }

@@ -1,16 +1,16 @@
 //! Finds out which of two servers breaks first while one thing gets worse step by step.
 //!
-//! [`curves`] lists what gets worse, and the steps. A [`trial`] puts [`clients`] on one cluster, and causes one of the [`faults`] at
-//! one step. A round is a trial of each server. This module runs rounds until the [`verdict`] has no doubt, and stores the
+//! [`curves`] lists what gets worse, and the steps. An [`experiment`] puts [`clients`] on one cluster, and causes one of the [`faults`] at
+//! one step. A round is an experiment of each server. This module runs rounds until the [`verdict`] has no doubt, and stores the
 //! [`results`]. [`report`] and [`plot`] present them.
 
 mod clients;
 mod curves;
+pub mod experiment;
 mod faults;
 mod plot;
 mod report;
 mod results;
-pub mod trial;
 mod verdict;
 
 pub use faults::neighbour;
@@ -89,22 +89,23 @@ fn measure(curve: &Curve, options: &Options<'_>) -> Result<Results, BoxError> {
 
 /// Runs a round of each step.
 fn run_rounds(curve: &Curve, steps: &[u64], options: &Options<'_>) -> Result<Vec<Round>, BoxError> {
-    let trials = Vec::from_iter(steps.iter().flat_map(|step| options.servers.iter().map(|server| (*step, server))));
-    // The two trials of a round start together, or follow each other. So they meet the same machine.
+    let experiments =
+        Vec::from_iter(steps.iter().flat_map(|step| options.servers.iter().map(|server| (*step, server))));
+    // The two experiments of a round start together, or follow each other. So they meet the same machine.
     let batch_size = if curve.fault.needs_whole_machine() { 1 } else { 2 * options.parallel.get() };
     let mut figures = Vec::new();
-    for batch in trials.chunks(batch_size) {
+    for batch in experiments.chunks(batch_size) {
         let outcomes = std::thread::scope(|scope| {
             let start = |(index, &(step, server)): (u32, _)| {
                 scope.spawn(move || {
                     std::thread::sleep(index / 2 * BETWEEN_STARTS);
-                    run_trial(curve, step, server, options)
+                    run_experiment(curve, step, server, options)
                 })
             };
             let threads = Vec::from_iter((0..).zip(batch).map(start));
             threads
                 .into_iter()
-                .map(|thread| thread.join().expect("a trial does not panic"))
+                .map(|thread| thread.join().expect("an experiment does not panic"))
                 .collect::<Result<Vec<_>, _>>()
         });
         figures.extend(outcomes?);
@@ -113,10 +114,10 @@ fn run_rounds(curve: &Curve, steps: &[u64], options: &Options<'_>) -> Result<Vec
 }
 
 /// Tries twice, because the set-up can fail on a busy machine. Failed requests are a result, and never cause a second try.
-fn run_trial(curve: &Curve, step: u64, server: &Target, options: &Options<'_>) -> Result<Figures, BoxError> {
+fn run_experiment(curve: &Curve, step: u64, server: &Target, options: &Options<'_>) -> Result<Figures, BoxError> {
     let title = format!("{} at {step}, {}", curve.name, server.name);
     let logs = options.directory.join(format!("logs/{}-{step}-{}", curve.name, server.name));
-    let run = || trial::run_isolated(curve, step, &server.binary, options.clients, &logs);
+    let run = || experiment::run_isolated(curve, step, &server.binary, options.clients, &logs);
     let figures = run().or_else(|why| {
         eprintln!("{title}: no result, trying once more: {why}");
         run().map_err(|why| format!("step {step}, {}: {why}", server.name))

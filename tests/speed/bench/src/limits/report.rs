@@ -30,7 +30,7 @@ pub fn report(patterns: &[&str], directory: &Path) -> Result<bool, BoxError> {
     Ok(has_passed)
 }
 
-/// Prints each trial and the verdict. Returns whether the first server has passed the steps that were measured.
+/// Prints each experiment and the verdict. Returns whether the first server has passed the steps that were measured.
 pub fn print_curve(curve: &Curve, results: &Results) -> bool {
     println!("{} ({})", curve.name, curve.unit);
     println!("  step  server      failed %  gap ms  elections  lost leases  ended members  commonest error");

@@ -11,7 +11,7 @@ use std::sync::Arc;
 const HEADER: &str =
     "step\tserver\trequests\tfailed\tlongest gap ms\telections\tlost leases\tended members\tcommonest error";
 
-/// The outcome of one trial. As text, its fields are separated by tabs.
+/// The outcome of one experiment. As text, its fields are separated by tabs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     /// It is never zero.
@@ -22,7 +22,7 @@ pub struct Figures {
     /// The growth of the term, so elections without a winner count too.
     pub elections: u64,
     pub lost_leases: u64,
-    /// The members whose processes have ended, apart from one that the trial has killed.
+    /// The members whose processes have ended, apart from one that the experiment has killed.
     pub ended_members: u64,
     pub commonest_error: String,
 }
@@ -60,7 +60,7 @@ impl FromStr for Figures {
     }
 }
 
-/// A trial of the judged server, and one of the reference.
+/// An experiment of the judged server, and one of the reference.
 pub type Round = [Figures; 2];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,11 +71,11 @@ pub struct Step {
 }
 
 impl Step {
-    /// The median trial of a server by its failed requests. Of two trials, this is the better one.
+    /// The median experiment of a server by its failed requests. Of two experiments, this is the better one.
     pub fn median(&self, server: usize) -> Option<&Figures> {
-        let mut trials = Vec::from_iter(self.rounds.iter().map(|round| &round[server]));
-        trials.sort_by(|a, b| a.failed_percent().total_cmp(&b.failed_percent()));
-        trials.get(trials.len().checked_sub(1)? / 2).copied()
+        let mut experiments = Vec::from_iter(self.rounds.iter().map(|round| &round[server]));
+        experiments.sort_by(|a, b| a.failed_percent().total_cmp(&b.failed_percent()));
+        experiments.get(experiments.len().checked_sub(1)? / 2).copied()
     }
 }
 

@@ -27,7 +27,7 @@ use testkit::cluster::Member;
 /// The member that leads when a fault begins.
 const LEADER: usize = 0;
 
-/// The programs and the directories of a trial.
+/// The programs and the directories of an experiment.
 pub struct Site<'a> {
     pub server: &'a Path,
     pub clients: &'a Path,
@@ -55,13 +55,13 @@ pub struct Load {
 impl Load {
     /// Long enough for several elections with the slowest disks.
     const USUAL: Load = Load { duration: Duration::from_secs(40), timeout: Duration::from_secs(10), flags: &[] };
-    /// For trials that run in turn, or whose fault does its harm early.
+    /// For experiments that run in turn, or whose fault does its harm early.
     const SHORT: Load = Load { duration: Duration::from_secs(20), ..Load::USUAL };
 }
 
-/// A trial calls `adapt`, `prepare`, `cause` and `finish` in this order. It drops the fault after the members have ended.
+/// An experiment calls `adapt`, `prepare`, `cause` and `finish` in this order. It drops the fault after the members have ended.
 pub trait Fault {
-    /// In memory, syncs are as slow as the fault says, whatever other trials and programs do to the real disk.
+    /// In memory, syncs are as slow as the fault says, whatever other experiments and programs do to the real disk.
     const KEEPS_DATA_IN_MEMORY: bool = true;
 
     fn load(&self) -> Load {

@@ -20,7 +20,7 @@ pub const SUBCOMMAND: &str = "limits-neighbour";
 
 /// The threads wait this long before they spin, because they would starve the thread that creates them.
 const HEAD_START: Duration = Duration::from_millis(500);
-/// The neighbour ends by itself after this time, if the trial has not ended it.
+/// The neighbour ends by itself after this time, if the experiment has not ended it.
 const LIFETIME: Duration = Duration::from_mins(1);
 
 /// Keeps this number of threads busy.

@@ -1,6 +1,6 @@
 //! One cluster of three members under load, with one fault at one step.
 //!
-//! Each trial is a process with its own namespaces. So trials use the same ports side by side, and their processes, mounts and
+//! Each experiment is a process with its own namespaces. So experiments use the same ports side by side, and their processes, mounts and
 //! packet filters end with them.
 
 use super::clients::Clients;
@@ -17,14 +17,15 @@ use testkit::TempDir;
 use tokio::time::timeout;
 
 /// The subcommand of `bench` for [`run`].
-pub const SUBCOMMAND: &str = "limits-trial";
+pub const SUBCOMMAND: &str = "limits-experiment";
 
-/// No trial takes this long unless its set-up hangs.
+/// No experiment takes this long unless its set-up hangs.
 const TIMEOUT: Duration = Duration::from_mins(5);
 /// Has room for the two preallocated log files of a member, and for its database.
 const DISK_IN_MEMORY: &str = "size=300m";
 
-/// Runs a trial in new namespaces, and waits for its end. It leaves the members' logs and the clients' errors in the directory `logs`.
+/// Runs an experiment in new namespaces, and waits for its end. It leaves the members' logs and the clients' errors in the
+/// directory `logs`.
 pub(super) fn run_isolated(
     curve: &Curve,
     step: u64,
@@ -42,13 +43,13 @@ pub(super) fn run_isolated(
     output(command.env("TMPDIR", scratch.path()).stdin(Stdio::null()))?.trim_end().parse()
 }
 
-/// Runs a trial in this process, and prints its figures.
+/// Runs an experiment in this process, and prints its figures.
 pub async fn run(curve: &str, step: u64, server: &Path, clients: &Path, logs: &Path) -> Result<(), BoxError> {
     check_own_network()?;
     output(Command::new("ip").args(["link", "set", "lo", "up"]))?;
     let site = &Site { server, clients, logs, scratch: &std::env::temp_dir() };
     let kind = curves::select(&[curve])?[0].fault;
-    let trial = async {
+    let experiment = async {
         match kind {
             FaultKind::SlowDisks(disks) => measure(site, faults::SlowDisks::new(site, disks, step)?).await,
             FaultKind::RoundTrip => measure(site, faults::RoundTrip::new(step)?).await,
@@ -61,7 +62,7 @@ pub async fn run(curve: &str, step: u64, server: &Path, clients: &Path, logs: &P
             FaultKind::Crowd(kind) => measure(site, faults::Crowd::new(site, kind, step)?).await,
         }
     };
-    println!("{}", timeout(TIMEOUT, trial).await.map_err(|_| "the trial has not ended in time")??);
+    println!("{}", timeout(TIMEOUT, experiment).await.map_err(|_| "the experiment has not ended in time")??);
     Ok(())
 }
 
