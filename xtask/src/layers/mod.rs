@@ -17,7 +17,9 @@ const FORBIDDEN: [&str; 9] = ["tokio", "hyper", "tonic", "rustls", "clap", "axum
 /// Returns an error that lists the violations, if there are any.
 pub fn check() -> Result<(), BoxError> {
     let manifest = std::fs::read_to_string(root().join("Cargo.toml"))?;
-    let crates = own_crates(&manifest);
+    let mut crates = own_crates(&manifest);
+    // No crate uses the simulation, so the manifest does not list it.
+    crates.push(("sim", "tests/faults/sim"));
     let (mut wrong, mut pure) = (Vec::new(), 0);
     for (index, (name, path)) in crates.iter().enumerate() {
         let direct = dependencies(name, &["--depth", "1"])?;
