@@ -43,10 +43,10 @@ class Cluster(ExitStack):
     command_timeout = "20s"
     call_timeout_secs = 30
 
-    def __init__(self, ours: Path, is_full: bool = False, parent_folder: str | None = None) -> None:
+    def __init__(self, ours: Path, is_long_form: bool = False, parent_folder: str | None = None) -> None:
         super().__init__()
         self.ours = ours
-        self.is_full = is_full
+        self.is_long_form = is_long_form
         self.number = next(_cluster_numbers)
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quorate-", dir=parent_folder)))
         self.client_scheme = self.peer_scheme = "http"
@@ -58,7 +58,7 @@ class Cluster(ExitStack):
         self.figures: list[str] = []
 
     def port(self, member: int, offset: int = 0) -> int:
-        """A member listens for clients at offset 0, and for peers at offset 1. The offsets up to 9 are free."""
+        """A member listens for clients at offset 0, and for peers at offset 1. The offsets 2 to 9 are free."""
         return 20000 + 100 * self.number + 10 * member + offset
 
     def urls(self, *members: int) -> str:

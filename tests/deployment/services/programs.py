@@ -146,7 +146,7 @@ def programs_of_others_follow_a_service(w: World) -> None:
     w.kill(leads)
     secs = {name: round(found - failed, 1) for name, found in await_all(finders, HOSTS[1:]).items()}
     bounds = {"Prometheus": secs["http_sd"] + PROMETHEUS_DELAY_SECS}
-    if w.is_full and any(took > bounds.get(name, BOUND_SECS) for name, took in secs.items()):
+    if w.is_long_form and any(took > bounds.get(name, BOUND_SECS) for name, took in secs.items()):
         raise Failed(f"an instance was used for too long: {secs}")
     print(f"       seconds until the failed instance was dropped: {secs}")
     w.kill((leads + 2) % 3)

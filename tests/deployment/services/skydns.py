@@ -83,14 +83,14 @@ def is_listed_difference(question: str, ours: Answer, theirs: Answer, their_addr
 @scenario
 def skydns_records_get_the_answers_of_coredns(w: World) -> None:
     w.start("--dns-skydns-zones=test")
-    port, _ = coredns(w, w.servers[0], "test", CACHE / "bin/coredns") if w.is_full else coredns(w, w.servers[0], "test")
-    types, questions = TYPES + ["TXT"] * w.is_full, []
+    port, _ = coredns(w, w.servers[0], "test", CACHE / "bin/coredns") if w.is_long_form else coredns(w, w.servers[0], "test")
+    types, questions = TYPES + ["TXT"] * w.is_long_form, []
     records: dict[str, object] = {}
 
     def put(name: str, fields: object) -> None:
         records["/skydns/" + "/".join(reversed(name.split(".")))] = fields
 
-    for seed in range(60 if w.is_full else 4):
+    for seed in range(60 if w.is_long_form else 4):
         rng, zone = random.Random(seed), f"s{seed}.test"
         for number, label in enumerate(LABELS):
             put(f"x.{label}.to.{zone}", {"host": f"127.0.3.{number}", "ttl": 60})

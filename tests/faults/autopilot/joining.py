@@ -19,8 +19,8 @@ def expect(found: object, wanted: object) -> None:
 
 
 class JoiningCluster(Cluster):
-    def __init__(self, ours: Path, is_full: bool, references: dict[str, Path]) -> None:
-        super().__init__(ours, is_full)
+    def __init__(self, ours: Path, is_long_form: bool, references: dict[str, Path]) -> None:
+        super().__init__(ours, is_long_form)
         self.references = references
 
     def launch(self, member: int, *flags: Word, among: Iterable[int] = (), release: str = "", **variables: str) -> Server:
@@ -79,7 +79,7 @@ class JoiningCluster(Cluster):
     def measured(self, what: str, secs: float, secs_max: float) -> None:
         """Only the long form has the CPUs to itself."""
         self.figures.append(f"{what} {secs:.1f} s")
-        if self.is_full and secs > secs_max:
+        if self.is_long_form and secs > secs_max:
             raise Failed(f"{what} {secs:.1f} s, but {secs_max} are allowed")
 
     @contextmanager

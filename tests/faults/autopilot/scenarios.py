@@ -69,7 +69,7 @@ def beside_etcd(c: JoiningCluster, release: str) -> None:
         c.join(member)
     c.await_members("m1 m2 m3")
     with c.writing(5):
-        for turn in range(20 if c.is_full else 0):
+        for turn in range(20 if c.is_long_form else 0):
             member = 2 + turn % 2
             if turn % 4 == 3:
                 c.move_leader(member)

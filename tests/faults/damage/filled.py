@@ -46,8 +46,8 @@ class FilledCluster(Cluster):
     command_timeout = "10s"
     call_timeout_secs = 10
 
-    def __init__(self, ours: Path, is_full: bool, etcd: Path) -> None:
-        super().__init__(ours, is_full)
+    def __init__(self, ours: Path, is_long_form: bool, etcd: Path) -> None:
+        super().__init__(ours, is_long_form)
         self.etcd = etcd
         self.size = 3
 

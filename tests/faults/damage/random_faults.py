@@ -134,7 +134,7 @@ def random_faults(seed: int, count: int, c: FilledCluster) -> None:
         path = rng.choice(paths)
         spoil(path, earlier.get(path, b""), kind, rng)
         slowest_secs = max(slowest_secs, await_soundness(c, member, is_stopped, fault))
-        check(not c.is_full or slowest_secs < REPAIR_SECS_MAX, f"the repair of a {fault} took {slowest_secs:.0f} s")
+        check(not c.is_long_form or slowest_secs < REPAIR_SECS_MAX, f"the repair of a {fault} took {slowest_secs:.0f} s")
         for each in range(3):
             eventually("a read of all keys", lambda: load.check_keys(each, "load/", "load0"), tolerated=NETWORK_ERRORS)
         check(not load.wrong, f"after a {fault}: {load.wrong[:3]}")

@@ -248,7 +248,7 @@ def member_pauses(c: DiagnosedCluster) -> None:
     time.sleep(6)
     c.servers[3].process.send_signal(signal.SIGCONT)
     c.expect("member-paused", "m3")
-    if c.is_full:
+    if c.is_long_form:
         c.await_all("it is over", lambda findings: "seems to be over" in json.dumps(findings), 65, 1)
         c.await_all("it is forgotten", lambda findings: not findings, 14 * 60 + 5, 1)
 

@@ -16,11 +16,11 @@ class DiagnosedCluster(Cluster):
 
     command_timeout = "5s"
 
-    def __init__(self, ours: Path, is_full: bool, reference: Path) -> None:
-        super().__init__(ours, is_full)
+    def __init__(self, ours: Path, is_long_form: bool, reference: Path) -> None:
+        super().__init__(ours, is_long_form)
         self.reference = reference
         # Multiplies the time in which a fault must be named.
-        self.slack = 1 if is_full else 4
+        self.slack = 1 if is_long_form else 4
         # Members whose console can't answer.
         self.without_console: set[int] = set()
         self.peer_urls: dict[int, str] = {}

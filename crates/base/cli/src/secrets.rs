@@ -52,6 +52,7 @@ pub fn check_setting(name: &str, flag: &str, value: &str) -> Result<(), String> 
             return Err(format!("{name} takes the paths of key files; the value is not shown, since it has a key"));
         }
         let mut paths = value.split(',').filter_map(|option| option.strip_prefix("priv-key="));
+        // An HMAC key can be any text, like a password.
         paths.try_for_each(|path| check_path(&format!("priv-key in {name}"), path.as_ref(), Secret::Password))
     } else if flag.ends_with("key-command") && !value.trim().contains(char::is_whitespace) {
         let refusal = |_| format!("{name} takes a command; the value is not shown, since it may be the key itself");
@@ -88,7 +89,7 @@ fn has_form_of_key(text: &str) -> bool {
     is_document || (is_encoded && text.len() >= KEY_CHARS_MIN)
 }
 
-/// A typo in a path should be shown.
+/// Whether the value looks like a mistyped path, which an error may quote.
 fn has_form_of_path(path: &Path) -> bool {
     let is_named_folder = |folder: &Path| folder.parent().is_some() && folder.is_dir();
     let has_extension = path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known));

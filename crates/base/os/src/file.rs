@@ -62,7 +62,7 @@ pub fn start_write_back(file: &File) {
     unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
-/// Reserves space for the first `len` bytes, which is not 0. Returns false if the file system can't reserve space.
+/// Reserves space for the first `len` bytes. `len` must not be 0. Returns false if the file system can't reserve space.
 pub fn allocate(file: &File, len: u64) -> io::Result<bool> {
     match retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len)) {
         Ok(()) => Ok(true),

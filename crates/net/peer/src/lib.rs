@@ -22,7 +22,7 @@
 //! | snapshots sent, snapshots received | `snapshots_max` each | reported as failed; refused with status 500 |
 //! | TLS handshakes | see [`tls::Acceptor`] | the oldest is aborted |
 //! | connections | `connections_max`, `connections_per_address_max` | the new connection is closed |
-//! | lease requests to one URL | 16 with many leases; 200 with one lease to etcd, 100 to Quorate | the request waits |
+//! | lease requests to one URL | 16 batches at once; of requests for a single lease, 200 to etcd and 100 to Quorate | the request waits |
 //! | senders outside the member list | `remotes_max` | one that isn't connected is removed; otherwise the new one is ignored |
 //! | bodies of raft messages | `body_bytes_max` each, `bodies_bytes_max` together | refused with status 400 |
 //!

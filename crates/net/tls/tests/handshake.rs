@@ -62,7 +62,7 @@ async fn both_sides_verify_certificates() {
     let untrusted = Connector::new(&Settings { trusted_ca: own.cert.clone(), ..other.clone() }, &[]).unwrap();
     let (accepted, connected) = connect(&acceptor, &untrusted, "localhost").await;
     let accepted = accepted.unwrap_err();
-    // Both certificates have the same subject, so the other one is a candidate.
+    // Both certificates have the same subject, so the trusted one is tried as the issuer, and the error names it.
     let expected =
         "tls: failed to verify certificate: x509: certificate signed by unknown authority (possibly because of";
     assert!(accepted.error.starts_with(expected), "{}", accepted.error);

@@ -94,6 +94,7 @@ impl Member {
         let log_thread = start_log_writer(log_writer, &inbox, &downstream, clock)?;
         let outputs = ApplierOutputs { transport, feeds, timeout, archive };
         let applier_thread = start_applier(config, &shared, applier, outputs, clock)?;
+        // It also reads old segments of the log for peers.
         spawn("purger", move || crate::old_log::run(log_reader, &purger, dir.wal(), &inbox, old_log_queue))?;
         let combiner = driver_queue.combiner.clone();
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));

@@ -1,4 +1,4 @@
-//! Several members as child processes, of Quorate or of etcd. Every test in Rust starts its clusters with this module.
+//! Several members as child processes, of Quorate or of etcd. Use this module to start clusters in Rust tests.
 //!
 //! It knows command lines, processes and logs. It has no client, so each test waits for a member with its own.
 

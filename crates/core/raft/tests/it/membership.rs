@@ -13,7 +13,7 @@ use testkit::Rng;
 
 use crate::driven::{Driven, appends, change, kinds, plain};
 
-/// Each member has the role that it was last given. An outgoing voter takes up that of a learner only later.
+/// Each member has the role that it was last given. An outgoing voter becomes a learner only when the joint configuration ends.
 #[derive(Clone, Default)]
 struct Model {
     is_voter: BTreeMap<u64, bool>,

@@ -3,8 +3,8 @@
 //! Detected: a key put twice on one level or in two siblings; a put inside a delete of the same level, the level
 //! above, or an earlier sibling; puts of a level against all nested operations. Not detected: an earlier nested put
 //! against a later sibling's delete, deletes against deletes, and deletes with an open end (etcd treats their interval
-//! as empty). But a put that keeps a value or a lease is refused after such a delete too, because it would find nothing to keep.
-//! etcd's members would crash on it.
+//! as empty). But a put with `ignore_value` or `ignore_lease` is refused after such a delete too, because it would find nothing to
+//! keep. etcd's members would crash on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -20,8 +20,8 @@ impl Fault {
         Fault { text: text.to_string(), sent: false, of_network: false }
     }
 
-    /// A request that the server received.
-    pub fn answered(text: impl ToString) -> Fault {
+    /// A request that the server may have received.
+    pub fn maybe_sent(text: impl ToString) -> Fault {
         Fault { text: text.to_string(), sent: true, of_network: false }
     }
 
@@ -42,11 +42,11 @@ impl Fault {
 
     /// The cause within an error of the pool, whose own text is generic.
     pub(super) fn of_pool(error: &hyper_util::client::legacy::Error) -> Fault {
-        let Some(cause) = error.source() else { return Fault::answered(error) };
+        let Some(cause) = error.source() else { return Fault::maybe_sent(error) };
         if let Some(of_dialer) = cause.downcast_ref::<Fault>() {
             return of_dialer.clone();
         }
-        let fault = cause.downcast_ref().map_or_else(|| Fault::answered(cause), Fault::broken);
+        let fault = cause.downcast_ref().map_or_else(|| Fault::maybe_sent(cause), Fault::broken);
         Fault { sent: !error.is_connect(), ..fault }
     }
 }

@@ -66,7 +66,7 @@ impl HttpClient {
         self.start(request).await.map_err(|error| Fault::of_pool(&error))
     }
 
-    /// Not a part of the future of [`Self::send`], with which each calling crate would compile the HTTP client again.
+    /// Kept outside the async [`Self::send`], so that the calling crates don't each compile hyper's client again.
     fn start(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
         self.client.request(request)
     }
@@ -82,7 +82,7 @@ impl HttpClient {
             let (head, body) = self.send(request).await?.into_parts();
             Ok(Response::from_parts(head, read_body(body, max).await?))
         };
-        let timed_out = |_| Err(Fault::answered(format!("no response within {time:?}")));
+        let timed_out = |_| Err(Fault::maybe_sent(format!("no response within {time:?}")));
         tokio::time::timeout(time, response).await.unwrap_or_else(timed_out)
     }
 
@@ -122,7 +122,7 @@ pub async fn read_body(body: Incoming, max: usize) -> Result<Bytes, Fault> {
     match Limited::new(body, max).collect().await {
         Ok(whole) => Ok(whole.to_bytes()),
         Err(error) => {
-            Err(error.downcast_ref().map_or_else(|| Fault::answered("the answer is too long"), Fault::broken))
+            Err(error.downcast_ref().map_or_else(|| Fault::maybe_sent("the answer is too long"), Fault::broken))
         }
     }
 }

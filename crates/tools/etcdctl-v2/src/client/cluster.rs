@@ -192,7 +192,7 @@ fn shuffled(mut endpoints: Vec<Url>) -> Vec<Url> {
 
 fn server_fault(endpoint: &Url, response: &HttpResponse) -> Fault {
     let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    Fault::answered(match response.status {
+    Fault::maybe_sent(match response.status {
         StatusCode::SERVICE_UNAVAILABLE if let Some(cause) = body["cause"].as_str() => {
             format!("client: etcd member {endpoint} refuses the request: {cause}")
         }

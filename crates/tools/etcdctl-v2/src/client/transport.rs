@@ -75,7 +75,7 @@ impl Transport {
                 Err(fault) => return Some(Err(fault)),
             }
         }
-        Some(Err(Fault::answered("client: too many redirects")))
+        Some(Err(Fault::maybe_sent("client: too many redirects")))
     }
 
     /// Returns the response, and the location if it is a redirect.
@@ -99,7 +99,7 @@ impl Transport {
         let response = if request.is_long_poll || self.header_timeout.is_zero() {
             sending.await?
         } else {
-            let slow = |_| Fault::answered(format!("client: endpoint {endpoint} exceeded header timeout"));
+            let slow = |_| Fault::maybe_sent(format!("client: endpoint {endpoint} exceeded header timeout"));
             timeout(self.header_timeout, sending).await.map_err(slow)??
         };
         let text = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -144,7 +144,7 @@ impl Transport {
 
 /// Parses the location of a redirect into an endpoint and a request target.
 fn parse_location(location: &str) -> Result<(Url, String), Fault> {
-    let bad = |why: &str| Err(Fault::answered(why));
+    let bad = |why: &str| Err(Fault::maybe_sent(why));
     if location.is_empty() {
         return bad("location header not set");
     }

@@ -54,7 +54,8 @@ pub struct PeerVersion {
     pub downgrade_enabled: bool,
 }
 
-/// Takes as long as it must. `record` is the stored one, with a nonce.
+/// Tries without a time limit, until the member has founded or joined a cluster. `record` comes from the disk, and must have its
+/// nonce set.
 pub async fn enter<M: EmptyMember>(host: &impl Host, member: &M, record: Record) -> Result<FirstStart, M::Error> {
     let mut entry = Entry { host, member, record };
     let mut turn = 0;
@@ -80,8 +81,9 @@ pub async fn enter<M: EmptyMember>(host: &impl Host, member: &M, record: Record)
 enum Halt<E> {
     /// It has made progress, so the next one follows at once.
     Again,
+    /// The next one follows after the usual pause.
     Wait(String),
-    /// The cluster has not taken a change.
+    /// The cluster has not taken a change, so the pause grows.
     Retry(String),
     Fail(E),
 }
@@ -128,7 +130,7 @@ impl<H: Host, M: EmptyMember> Entry<'_, H, M> {
         }
     }
 
-    /// Before the member founds a cluster, or becomes a part of one.
+    /// Fails if root's password is unusable, unless the cluster may have authentication on already.
     async fn check_password(&self, found: &Found<H::Connection>) -> Result<(), Halt<M::Error>> {
         let Err(unusable) = self.member.check_password() else { return Ok(()) };
         let is_member = |(_, answer): &(String, Answer)| matches!(answer, Answer::Member { .. } | Answer::Denied(_));
@@ -158,7 +160,7 @@ impl<H: Host, M: EmptyMember> Entry<'_, H, M> {
         let (host, member, joiner) = (self.host, self.member, self.host.joiner());
         let earlier = if let Step::Remove(id) = step { Some(id) } else { None };
         let (cluster_id, view, via) = found.cluster().ok_or_else(|| Halt::Wait("no member answers".to_owned()))?;
-        // This process answers there with an error.
+        // This process answers at its peer URLs with an error, so a cluster's ID from there comes from another member.
         if !member.clusters_at(joiner.peer_urls.iter().map(String::as_str).collect()).await.is_empty() {
             return Err(JoinError::PeerUrlTaken(joiner.peer_urls.clone()).into());
         }
