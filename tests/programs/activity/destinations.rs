@@ -118,7 +118,7 @@ async fn an_invalid_policy_prevents_the_start() {
     let setup = Setup::new("rules:\n- level: None\n  user: [ann]\n", &[]);
     let mut server = setup.spawn("m1.etcd", free_ports(2));
     assert_eq!(server.ended().await.code(), Some(1));
-    assert!(server.log().contains("policy.yml: unknown field `user`"), "{}", server.log());
+    assert!(server.log().contains("policy.yml: rules[0]: unknown field `user`"), "{}", server.log());
     assert!(!setup.path("m1.etcd").exists());
 }
 

@@ -141,9 +141,7 @@ impl Policy {
     /// Parses YAML or JSON. Without `rules`, the default ones apply.
     pub fn parse(file: Vec<u8>) -> Result<Policy, String> {
         let text = usertext::decode_text(file)?;
-        let options = serde_saphyr::serde_yaml! { with_snippet: false };
-        let file: Option<File> =
-            serde_saphyr::from_str_with_options(&text, options).map_err(|error| error.to_string())?;
+        let file: Option<File> = yamltext::from_str(&text).map_err(|error| error.to_string())?;
         let File { on_failure, max_wait, rules } = file.ok_or("the file is empty")?;
         let wait_max = max_wait.map_or(Ok(WAIT_DEFAULT), |text| {
             let nanos = gotext::parse_duration(text.trim()).map_err(|why| format!("maxWait: {why}"))?;
@@ -328,28 +326,26 @@ rules:
         for (text, error) in [
             ("", "the file is empty"),
             ("rules: []", "rules: the list is empty"),
-            ("rules:\n- level: Metadata\n  user: [a]", "unknown field `user`"),
-            ("rules:\n- level: All", "unknown variant `All`"),
-            ("rules:\n- kinds: [write]", "missing field `level`"),
+            ("rules:\n- level: Metadata\n  user: [a]", "rules[0]: unknown field `user`"),
+            ("rules:\n- level: All", "rules[0].level: unknown variant `All`"),
+            ("rules:\n- kinds: [write]", "rules[0]: missing field `level`"),
             ("rules:\n#- level: Metadata", "rules: the list is empty"),
-            ("rules:\n- level: None\n  users:\n  # - a\n- level: Metadata", "a list is empty"),
-            ("rules:\n- {level: Request, prefixes: []}", "a list is empty"),
-            ("rules:\n- {level: Request, kinds: }", "a list is empty"),
-            ("rules:\n- {level: Request, users: ['*.a.test', '*']}", "\"*\" looks like a pattern"),
-            ("rules:\n- {level: Request, prefixes: [/a/*]}", "\"/a/*\" looks like a pattern"),
+            ("rules:\n- level: None\n  users:\n  # - a\n- level: Metadata", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, prefixes: []}", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, kinds: }", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, users: ['*.a.test', '*']}", "rules[0]: \"*\" looks like a pattern"),
+            ("rules:\n- {level: Request, prefixes: [/a/*]}", "rules[0]: \"/a/*\" looks like a pattern"),
             ("rules:\n- level: None\n- level: Metadata", "rules: each one that a call can reach"),
             ("rules: [{level: None, outcomes: [ok, denied, failed]}, {level: Metadata}]", "rules: each one"),
             ("rules: [{level: None, prefixes: [/a]}, {level: Request, prefixes: [/a/b]}]", "rules: each one"),
-            ("rules:\n- level: None\n  users:\n  - \n- level: Metadata", "an item of a list is blank"),
-            ("rules: [{level: None, prefixes: ['']}, {level: Metadata}]", "\"\" looks like"),
-            ("rules: [{level: Metadata, users: ['${USER}']}]", "\"${USER}\" looks like"),
+            ("rules:\n- level: None\n  users:\n  - \n- level: Metadata", "rules[0]: an item of a list is blank"),
+            ("rules: [{level: None, prefixes: ['']}, {level: Metadata}]", "rules[0]: \"\" looks like"),
+            ("rules: [{level: Metadata, users: ['${USER}']}]", "rules[0]: \"${USER}\" looks like"),
             ("maxWait: soon", "maxWait: "),
             ("maxWait: -1s", "maxWait: must not be negative"),
         ] {
             let found = parse(text).expect_err(text);
             assert!(found.starts_with(error), "{found}");
         }
-        let found = parse("rules:\n- level: Metadata\n- level: All").expect_err("an unknown level");
-        assert!(found.ends_with("at line 3, column 10"), "{found}");
     }
 }

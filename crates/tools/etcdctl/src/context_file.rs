@@ -74,11 +74,9 @@ fn fill(flags: &mut Values, name: &str) -> Result<(), String> {
 }
 
 fn parse(text: &str) -> Result<ContextFile, String> {
-    // Errors must not quote the file, which may be a key or a password. The error for a file that is one string would.
-    let options = serde_saphyr::serde_yaml! { with_snippet: false };
-    let untyped = serde_saphyr::from_str_with_options::<serde_json::Value>(text, options.clone());
-    match untyped.map_err(|error| error.to_string())?.is_object() {
-        true => serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string()),
+    // The parser's error would quote a file that is one string, such as a key or a password.
+    match yamltext::from_str::<yaml_serde::Value>(text).map_err(|error| error.to_string())?.is_mapping() {
+        true => yamltext::from_str(text).map_err(|error| error.to_string()),
         false => Err("it is not a YAML file with endpoints, cacert, cert and key".to_owned()),
     }
 }

@@ -1,32 +1,43 @@
-//! Parses YAML into a tree. It keeps duplicate keys, of which etcd uses the last.
+//! Parses YAML into a tree with yaml_serde. Unlike that library's own tree, this one allows duplicate keys, of which
+//! etcd uses the last.
 
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use crate::ConfigError;
 
-/// Parses the first document; etcd ignores the others.
+/// Parses the first document; etcd ignores the others. The error texts are those of etcd's YAML library, as far as the
+/// causes are the same.
 pub fn parse(text: &str) -> Result<Tree, ConfigError> {
-    read(text).next().unwrap_or(Ok(Tree::Null)).map_err(|error| ConfigError::Yaml(error.to_string()))
+    let text = &*yamltext::with_unique_anchors(text);
+    let Some(first) = yaml_serde::Deserializer::from_str(text).next() else { return Ok(Tree::Null) };
+    Tree::deserialize(first).map_err(|error| ConfigError::Yaml(error_text(&error, text)))
 }
 
 /// All documents up to the first one that is invalid.
 pub fn documents(text: &str) -> Vec<Tree> {
-    read(text).map_while(Result::ok).collect()
+    let text = &*yamltext::with_unique_anchors(text);
+    yaml_serde::Deserializer::from_str(text).map_while(|document| Tree::deserialize(document).ok()).collect()
 }
 
-fn read(text: &str) -> impl Iterator<Item = Result<Tree, serde_saphyr::Error>> {
-    // This preset leaves duplicate keys, merge keys and the spellings of YAML 1.1 to `Tree`.
-    let options = serde_saphyr::serde_yaml! {
-        // An error must not quote the file, which may have passwords.
-        with_snippet: false,
-        // Like etcd, ignores a tag such as Ansible's `!unsafe`.
-        local_tags_as_maps: false,
-        // A mark before a key would make it an unknown key, which has no effect.
-        bom_inside_document_as_content: false,
+/// The beginnings of the parser's error texts. etcd's library counts lines from 0 in these, but from 1 in errors of the
+/// scanner.
+const PARSER_ERRORS: [&str; 4] = ["did not find expected", "found duplicate", "found incompatible", "found undefined"];
+
+fn error_text(error: &yaml_serde::Error, document: &str) -> String {
+    let text = error.to_string();
+    let text = text.split(" at line ").next().unwrap_or(&text);
+    let Some(at) = error.location().filter(|at| at.line() > 1 || text == "unknown anchor") else {
+        return text.to_owned();
     };
-    serde_saphyr::iter_from_str_with_options(text, options)
+    if text == "unknown anchor" {
+        let name = document.get(at.index()..).and_then(|rest| rest.strip_prefix('*')).unwrap_or_default();
+        let name = name.split(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c)).next().unwrap_or_default();
+        return format!("{text} '{name}' referenced");
+    }
+    let is_parser_error = PARSER_ERRORS.iter().any(|begin| text.starts_with(begin));
+    format!("line {}: {text}", at.line() - usize::from(is_parser_error))
 }
 
 #[derive(Clone, Debug)]
@@ -153,6 +164,12 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(Tree::Number(Number::Float(value as f64)))
     }
 
+    /// Like etcd, ignores a tag such as Ansible's `!unsafe`.
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Tree, A::Error> {
+        let (_tag, value) = access.variant::<String>()?;
+        value.newtype_variant()
+    }
+
     fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {
         Ok(Tree::Number(Number::Float(value)))
     }
@@ -220,21 +237,22 @@ fn merge_entries(value: Tree) -> Option<Vec<(String, Tree)>> {
 mod tests {
     use super::*;
 
-    /// etcd refuses these, too.
+    /// The expected texts are those of etcd 3.5.1.
     #[test]
-    fn errors_name_the_line_and_do_not_quote_it() {
-        for (document, line) in [
-            ("name: [secret\n", 1),
-            ("a: secret\nname: {\n", 2),
-            ("\n\nname: secret\n}\n", 4),
-            ("name: \"secret\n", 1),
-            ("name: secret\n  foo: y\n", 2),
-            ("a: secret: c\n", 1),
-            ("name: @secret\n", 1),
-            ("b: secret\na: *x\n", 2),
+    fn errors_have_the_texts_of_etcds_library() {
+        for (document, error) in [
+            ("name: [\n", "line 1: did not find expected node content"),
+            ("a: b\nname: {\n", "line 2: did not find expected node content"),
+            ("a: [1,2\nb: 3\n", "line 1: did not find expected ',' or ']'"),
+            ("\n\nname: x\n}\n", "line 3: did not find expected key"),
+            ("name: \"x\n", "line 2: found unexpected end of stream"),
+            ("name: x\n  foo: y\n", "line 2: mapping values are not allowed in this context"),
+            ("a: b: c\n", "mapping values are not allowed in this context"),
+            ("name: @x\n", "found character that cannot start any token"),
+            ("a: *x\n", "unknown anchor 'x' referenced"),
+            ("b: 1\na: *long-name\n", "unknown anchor 'long-name' referenced"),
         ] {
-            let error = parse(document).expect_err(document).to_string();
-            assert!(error.contains(&format!("line {line},")) && !error.contains("secret"), "{document:?}: {error}");
+            assert_eq!(parse(document).err(), Some(ConfigError::Yaml(error.to_owned())), "{document:?}");
         }
     }
 }

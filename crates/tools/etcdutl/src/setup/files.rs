@@ -91,11 +91,6 @@ pub fn read(path: &Path) -> Result<String, Exit> {
     usertext::decode_text(bytes).map_err(|why| Exit::error(format!("{}: {why}", path.display())))
 }
 
-/// Parses YAML. The error does not quote the text, which may have passwords.
-pub fn parse_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_saphyr::Error> {
-    serde_saphyr::from_str_with_options(text, serde_saphyr::serde_yaml! { with_snippet: false })
-}
-
 /// The sorted names of a directory's subdirectories. A missing directory has none.
 pub fn subdirectories(path: &Path) -> Result<Vec<String>, Exit> {
     let entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {

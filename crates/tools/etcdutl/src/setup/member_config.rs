@@ -142,6 +142,6 @@ pub fn set(text: &str, key: &str, value: impl Into<Value>) -> Result<String, Exi
 }
 
 /// The top-level keys of a YAML text. As in the server, the last of two equal keys counts.
-pub fn keys(text: &str) -> Result<BTreeMap<String, Value>, serde_saphyr::Error> {
-    files::parse_yaml(text)
+pub fn keys(text: &str) -> Result<BTreeMap<String, Value>, yaml_serde::Error> {
+    yamltext::from_str(text)
 }

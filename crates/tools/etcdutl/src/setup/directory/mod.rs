@@ -237,7 +237,7 @@ impl Directory {
         self.record.ca = stage;
         let text = format!(
             "# For `etcdutl cluster`. You may change certificate-days.\n{}",
-            serde_saphyr::to_string(&self.record)?
+            yaml_serde::to_string(&self.record)?
         );
         self.files.write(&self.files.root.join(RECORD), &text, PUBLIC)
     }
@@ -362,7 +362,7 @@ fn read_record(directory: &Path) -> Result<Record, Exit> {
         )));
     }
     let invalid = |why: String| Exit::error(format!("{}: {why}", file.display()));
-    let record: Record = files::parse_yaml(&files::read(&file)?).map_err(|error| invalid(error.to_string()))?;
+    let record: Record = yamltext::from_str(&files::read(&file)?).map_err(|error| invalid(error.to_string()))?;
     if !(1..=CERTIFICATE_DAYS_MAX).contains(&record.certificate_days) {
         return Err(invalid(format!("certificate-days must be from 1 to {CERTIFICATE_DAYS_MAX}")));
     }
