@@ -56,7 +56,7 @@ fn the_ttl_restarts_on_a_leader_change() {
     let leader = scenario.leader();
     scenario.grant(leader, 7, 40);
     let granted = scenario.now();
-    // four changes of leader; each may add the time since the last checkpoint and an election timeout
+    // Each change of leader may add the time since the last checkpoint, the rounding of that to seconds, and an election timeout.
     for _ in 0..4 {
         scenario.pass(Duration::from_secs(9));
         assert!(scenario.has_lease(7), "the lease ended before its time");
@@ -66,6 +66,6 @@ fn the_ttl_restarts_on_a_leader_change() {
     scenario.until("the lease has ended", |scenario| !scenario.has_lease(7));
     let lived = scenario.now() - granted;
     assert!(lived >= Duration::from_secs(40), "the lease of 40 s lived for {lived:?}");
-    assert!(lived <= Duration::from_secs(40 + 4 * 3 + 4), "the lease of 40 s lived for {lived:?}");
+    assert!(lived <= Duration::from_secs(40 + 4 * (2 + 1 + 1) + 1), "the lease of 40 s lived for {lived:?}");
     scenario.check_final_state();
 }
