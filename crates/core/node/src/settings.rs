@@ -6,6 +6,8 @@ use proto::mvccpb::KeyValue;
 
 /// The most records of other clusters that are read. A real copy of another cluster's keys never contains more.
 const FOREIGN_RECORDS_MAX: usize = 64;
+/// The leader undoes a copy or a deletion within a second, so older versions of the record don't matter.
+const RECORD_VERSIONS_MAX: usize = 16;
 
 /// Each member keeps one and reads it often, so that it knows the settings if it leads after their keys were deleted.
 #[derive(Debug)]
@@ -39,12 +41,32 @@ impl SettingsReader {
     pub fn read(&mut self, keys: &Image) -> Result<(SettingKeys, Resolved), String> {
         let pairs = self.pairs(keys).map_err(|error| error.to_string())?;
         let settings = SettingKeys::of_range(self.cluster_id, keys.revision(), &pairs);
+        for version in self.unread_records(keys).map_err(|error| error.to_string())? {
+            let then = SettingKeys::of_range(self.cluster_id, keys.revision(), &[version]);
+            self.remembered = then.resolve(self.remembered.as_ref())?.record;
+        }
         if std::mem::take(&mut self.may_be_restored) {
-            self.remembered = settings.resolve(None)?.record.map(Record::without_shrinking);
+            self.remembered = self.remembered.take().map(Record::without_shrinking);
         }
         let resolved = settings.resolve(self.remembered.as_ref())?;
         self.remembered.clone_from(&resolved.record);
         Ok((settings, resolved))
+    }
+
+    /// The versions of the record that are newer than the remembered one, oldest first. A member that was down would otherwise miss
+    /// a record that has been deleted or overwritten since. It could then undo a pause, or obey a request to shrink that was withdrawn.
+    fn unread_records(&self, keys: &Image) -> Result<Vec<KeyValue>, mvcc::Error> {
+        let key = stored::record_key(self.cluster_id);
+        let read_up_to = self.remembered.as_ref().map_or(0, Record::written_at);
+        let mut versions = Vec::new();
+        for change in keys.changes(&key, keys.revision()).take(RECORD_VERSIONS_MAX) {
+            if change.revision > read_up_to {
+                // The oldest change can only be read at the compacted revision.
+                versions.extend(keys.get_kv(&key, change.revision.max(keys.compact_revision()))?);
+            }
+        }
+        versions.sort_by_key(|version| version.mod_revision);
+        Ok(versions)
     }
 
     fn pairs(&self, keys: &Image) -> Result<Vec<KeyValue>, mvcc::Error> {

@@ -55,6 +55,11 @@ impl Record {
         (id == cluster_id && record.is_valid()).then_some(Record { written_at, ..record })
     }
 
+    /// The revision at which it was written.
+    pub fn written_at(&self) -> i64 {
+        self.written_at
+    }
+
     /// The same settings, without the permission to remove living voters.
     pub fn without_shrinking(mut self) -> Record {
         self.stored.shrinks_from.clear();

@@ -143,11 +143,7 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
         let is_in_effect = is_valid && stored == resolved.stored;
         let Some(txn) = keys.rewrite(&resolved, &stored).filter(|_| !is_in_effect) else { return Ok(()) };
         match client.call(&methods::TXN, txn).await {
-            Ok(response) if response.succeeded => {
-                // The question makes the leader read the record now, so that it outlasts a deletion right after this command.
-                leader_status(client).await;
-                return Ok(());
-            }
+            Ok(response) if response.succeeded => return Ok(()),
             Ok(_) => {}
             // Above its quota, etcd or Quorate 0.4.0 says so even if it has applied the transaction. The next turn shows that.
             Err(error) if error.known() == Some(ClientError::NoSpace) && !has_met_quota => has_met_quota = true,

@@ -266,9 +266,7 @@ fn copy_keys(plan: &mut Plan) {
     plan.wait(0, 9000);
 }
 
-/// The members read the settings every second. A change that they have not read yet may be lost with the keys.
 fn delete_keys(plan: &mut Plan) {
-    plan.push(Action::Wait(2000));
     plan.push(Action::Command(Command::DeleteAll));
 }
 
