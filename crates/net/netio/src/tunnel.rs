@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_util::TryFutureExt;
@@ -10,6 +11,7 @@ use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::rt::TokioIo;
+use nonpoison::Mutex;
 use tokio::io::{AsyncRead, Join, ReadBuf, ReadHalf, WriteHalf};
 use tower::{ServiceExt, service_fn};
 
@@ -29,13 +31,15 @@ impl OutboundProxy {
     pub async fn tunnel(&self, io: Box<dyn Duplex>, host: &str, port: u16) -> Result<Box<dyn Duplex>, DialError> {
         let destination = join_host_port(host, port);
         let (reader, writer) = tokio::io::split(io);
-        let io = TokioIo::new(tokio::io::join(ByteByByte(reader), writer));
+        let response = Arc::<Mutex<Vec<u8>>>::default();
+        let io = TokioIo::new(tokio::io::join(ByteByByte { reader, seen: response.clone() }, writer));
         let failed = |error: BoxError| {
             let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            DialError::of_proxy(format!("{self} did not connect to {destination}: {error}{cause}"))
+            let why = refusal_in(&response.lock()).unwrap_or_else(|| format!("{error}{cause}"));
+            DialError::of_proxy(format!("{self} did not connect to {destination}: {why}"))
         };
         let handshake = self.handshake(io, &destination).map_err(failed)?;
-        let (ByteByByte(reader), writer) = handshake.await.map_err(failed)?.into_inner().into_inner();
+        let (ByteByByte { reader, .. }, writer) = handshake.await.map_err(failed)?.into_inner().into_inner();
         Ok(reader.unsplit(writer))
     }
 
@@ -69,14 +73,24 @@ pub fn join_host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
+/// The status with which an HTTP proxy has refused. The library's errors lack it, and it may give up before the line is complete.
+fn refusal_in(response: &[u8]) -> Option<String> {
+    let code = response.strip_prefix(b"HTTP/1.")?.get(2..5)?;
+    http::StatusCode::from_bytes(code).ok().filter(|status| !status.is_success()).map(|status| status.to_string())
+}
+
 /// Reads one byte at a time. The library drops whatever it reads beyond the proxy's response, and a server of HTTP/2 may
 /// send its preface right behind that.
-struct ByteByByte<R>(R);
+struct ByteByByte<R> {
+    reader: R,
+    seen: Arc<Mutex<Vec<u8>>>,
+}
 
 impl<R: AsyncRead + Unpin> AsyncRead for ByteByByte<R> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut byte = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(1)));
-        ready!(Pin::new(&mut self.0).poll_read(cx, &mut byte))?;
+        ready!(Pin::new(&mut self.reader).poll_read(cx, &mut byte))?;
+        self.seen.lock().extend_from_slice(byte.filled());
         let count = byte.filled().len();
         buffer.advance(count);
         Poll::Ready(Ok(()))
@@ -135,13 +149,13 @@ mod tests {
         let opened = simulate_proxy(&[(connect, b"HTTP/1.0 200 OK\r\nVia: x\r\n\r\nearly")], "p").await;
         assert_eq!(opened.unwrap(), "early");
         for (response, why) in [
-            (&b"HTTP/1.1 403 Forbidden\r\n\r\n"[..], "unsuccessful"),
-            (b"HTTP/1.1 407 Who\r\n\r\n", "proxy authorization required"),
-            (b"junk\r\n\r\n", "unsuccessful"),
-            (b"HTTP/1.1 200", "unexpected end of file"),
+            (&b"HTTP/1.1 403 Forbidden\r\n\r\n"[..], "403 Forbidden"),
+            (b"HTTP/1.1 407 Who\r\n\r\n", "407 Proxy Authentication Required"),
+            (b"junk\r\n\r\n", "tunnel error: unsuccessful"),
+            (b"HTTP/1.1 200", "tunnel error: unexpected end of file"),
         ] {
             let error = simulate_proxy(&[(connect, response)], "p").await.unwrap_err();
-            assert_eq!(error, format!("http://p:80 did not connect to h.test:443: tunnel error: {why}"));
+            assert_eq!(error, format!("http://p:80 did not connect to h.test:443: {why}"));
         }
     }
 }
