@@ -237,6 +237,19 @@ fn merge_entries(value: Tree) -> Option<Vec<(String, Tree)>> {
 mod tests {
     use super::*;
 
+    /// Parsers of YAML disagree on these. The second form is how etcd 3.7 reads the first.
+    #[test]
+    fn unusual_files_mean_what_they_mean_to_etcd() {
+        for (unusual, plain) in [
+            ("data-dir: >\n  mydata", "data-dir: mydata"),
+            ("log-outputs: [\n\t\"stderr\"\n]\n", "log-outputs: [stderr]"),
+            ("name: 861e4305", "name: '861e4305'"),
+            ("name: 'a'# comment", "name: a"),
+        ] {
+            assert_eq!(format!("{:?}", parse(unusual).unwrap()), format!("{:?}", parse(plain).unwrap()));
+        }
+    }
+
     /// The expected texts are those of etcd 3.5.1.
     #[test]
     fn errors_have_the_texts_of_etcds_library() {
