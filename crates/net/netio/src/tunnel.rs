@@ -3,23 +3,22 @@
 use std::error::Error;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use futures_util::TryFutureExt;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::Uri;
-use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::{Request, Uri};
+use http_body_util::Empty;
+use hyper::client::conn::http1;
+use hyper_util::client::legacy::connect::proxy::SocksV5;
 use hyper_util::rt::TokioIo;
-use nonpoison::Mutex;
-use tokio::io::{AsyncRead, Join, ReadBuf, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tower::{ServiceExt, service_fn};
 
 use crate::{DialError, Duplex, OutboundProxy, ProxyProtocol, connect_tcp};
 
 type BoxError = Box<dyn Error + Send + Sync>;
-/// A connection to a proxy during the handshake.
-type ToProxy = TokioIo<Join<ByteByByte<ReadHalf<Box<dyn Duplex>>>, WriteHalf<Box<dyn Duplex>>>>;
 
 impl OutboundProxy {
     /// Opens a TCP connection to the proxy itself.
@@ -30,41 +29,51 @@ impl OutboundProxy {
     /// Turns a connection to the proxy into one to the host. The proxy resolves the host's name.
     pub async fn tunnel(&self, io: Box<dyn Duplex>, host: &str, port: u16) -> Result<Box<dyn Duplex>, DialError> {
         let destination = join_host_port(host, port);
-        let (reader, writer) = tokio::io::split(io);
-        let response = Arc::<Mutex<Vec<u8>>>::default();
-        let io = TokioIo::new(tokio::io::join(ByteByByte { reader, seen: response.clone() }, writer));
-        let failed = |error: BoxError| {
-            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            let why = refusal_in(&response.lock()).unwrap_or_else(|| format!("{error}{cause}"));
-            DialError::of_proxy(format!("{self} did not connect to {destination}: {why}"))
+        let tunnel = match self.protocol {
+            ProxyProtocol::Socks5 => self.socks_tunnel(io, &destination).await,
+            ProxyProtocol::Http | ProxyProtocol::Https => self.http_tunnel(io, &destination).await,
         };
-        let handshake = self.handshake(io, &destination).map_err(failed)?;
-        let (ByteByByte { reader, .. }, writer) = handshake.await.map_err(failed)?.into_inner().into_inner();
-        Ok(reader.unsplit(writer))
+        tunnel.map_err(|error| {
+            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+            DialError::of_proxy(format!("{self} did not connect to {destination}: {error}{cause}"))
+        })
     }
 
-    /// Prepares the request for a connection to `host:port`.
-    fn handshake(
-        &self,
-        io: ToProxy,
-        destination: &str,
-    ) -> Result<BoxFuture<'static, Result<ToProxy, BoxError>>, BoxError> {
-        let destination: Uri = format!("http://{destination}").parse()?;
-        // The library wants to open the connection itself. It gets the open one, so it needs no address of the proxy.
-        let mut io = Some(io);
-        let connected = service_fn(move |_: Uri| std::future::ready(io.take().ok_or(io::Error::other("it is in use"))));
-        if self.protocol == ProxyProtocol::Socks5 {
-            let mut socks = SocksV5::new(Uri::default(), connected);
-            if let Some((name, password)) = self.user.clone() {
-                socks = socks.with_auth(name, password);
-            }
-            return Ok(Box::pin(socks.oneshot(destination).err_into::<BoxError>()));
-        }
-        let mut tunnel = Tunnel::new(Uri::default(), connected);
+    /// This is an upgrade by `hyper` itself. The `Tunnel` of `hyper-util` hides the status of a refusal, fails on a long
+    /// response that Go accepts, and drops what a server sends right behind it.
+    async fn http_tunnel(&self, io: Box<dyn Duplex>, destination: &str) -> Result<Box<dyn Duplex>, BoxError> {
+        let mut request = Request::connect(destination).header(HOST, destination);
         if let Some(authorization) = self.authorization() {
-            tunnel = tunnel.with_auth(authorization.try_into()?);
+            request = request.header(PROXY_AUTHORIZATION, authorization);
         }
-        Ok(Box::pin(tunnel.oneshot(destination).err_into::<BoxError>()))
+        let request = request.body(Empty::<Bytes>::new())?;
+        let (mut sender, connection) =
+            http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(io)).await?;
+        let upgrade = async {
+            let response = sender.send_request(request).await?;
+            if !response.status().is_success() {
+                return Err(BoxError::from(response.status().to_string()));
+            }
+            Ok(hyper::upgrade::on(response).await?)
+        };
+        let driving = async { Ok(connection.with_upgrades().await?) };
+        let (upgraded, ()) = tokio::try_join!(biased; upgrade, driving)?;
+        Ok(Box::new(TokioIo::new(upgraded)))
+    }
+
+    async fn socks_tunnel(&self, io: Box<dyn Duplex>, destination: &str) -> Result<Box<dyn Duplex>, BoxError> {
+        let (reader, writer) = tokio::io::split(io);
+        // The library wants to open the connection itself. It gets the open one, so it needs no address of the proxy.
+        let mut io = Some(TokioIo::new(tokio::io::join(ByteByByte(reader), writer)));
+        let connected = service_fn(move |_: Uri| std::future::ready(io.take().ok_or(io::Error::other("it is in use"))));
+        let mut socks = SocksV5::new(Uri::default(), connected);
+        if let Some((name, password)) = self.user.clone() {
+            socks = socks.with_auth(name, password);
+        }
+        let destination: Uri = format!("http://{destination}").parse()?;
+        let handshake: BoxFuture<'static, _> = Box::pin(socks.oneshot(destination));
+        let (ByteByByte(reader), writer) = handshake.await?.into_inner().into_inner();
+        Ok(reader.unsplit(writer))
     }
 }
 
@@ -73,24 +82,14 @@ pub fn join_host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The status with which an HTTP proxy has refused. The library's errors lack it, and it may give up before the line is complete.
-fn refusal_in(response: &[u8]) -> Option<String> {
-    let code = response.strip_prefix(b"HTTP/1.")?.get(2..5)?;
-    http::StatusCode::from_bytes(code).ok().filter(|status| !status.is_success()).map(|status| status.to_string())
-}
-
-/// Reads one byte at a time. The library drops whatever it reads beyond the proxy's response, and a server of HTTP/2 may
+/// Reads one byte at a time. The SOCKS client drops whatever it reads beyond the proxy's response, and a server of HTTP/2 may
 /// send its preface right behind that.
-struct ByteByByte<R> {
-    reader: R,
-    seen: Arc<Mutex<Vec<u8>>>,
-}
+struct ByteByByte<R>(R);
 
 impl<R: AsyncRead + Unpin> AsyncRead for ByteByByte<R> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut byte = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(1)));
-        ready!(Pin::new(&mut self.reader).poll_read(cx, &mut byte))?;
-        self.seen.lock().extend_from_slice(byte.filled());
+        ready!(Pin::new(&mut self.0).poll_read(cx, &mut byte))?;
         let count = byte.filled().len();
         buffer.advance(count);
         Poll::Ready(Ok(()))
@@ -148,11 +147,13 @@ mod tests {
         let connect = b"CONNECT h.test:443 HTTP/1.1\r\nHost: h.test:443\r\n\r\n";
         let opened = simulate_proxy(&[(connect, b"HTTP/1.0 200 OK\r\nVia: x\r\n\r\nearly")], "p").await;
         assert_eq!(opened.unwrap(), "early");
+        let long = format!("HTTP/1.1 200 OK\r\nVia: {}\r\n\r\nearly", "x".repeat(20_000));
+        assert_eq!(simulate_proxy(&[(connect, long.as_bytes())], "p").await.unwrap(), "early");
         for (response, why) in [
             (&b"HTTP/1.1 403 Forbidden\r\n\r\n"[..], "403 Forbidden"),
             (b"HTTP/1.1 407 Who\r\n\r\n", "407 Proxy Authentication Required"),
-            (b"junk\r\n\r\n", "tunnel error: unsuccessful"),
-            (b"HTTP/1.1 200", "tunnel error: unexpected end of file"),
+            (b"junk\r\n\r\n", "invalid HTTP version parsed"),
+            (b"HTTP/1.1 200", "connection closed before message completed"),
         ] {
             let error = simulate_proxy(&[(connect, response)], "p").await.unwrap_err();
             assert_eq!(error, format!("http://p:80 did not connect to h.test:443: {why}"));
