@@ -2,6 +2,7 @@
 //! the titles of its symptoms and takes over their level, so no symptom is hidden and the exit code stays the same.
 
 use proto::quoratepb::Finding;
+use proto::quoratepb::link_facts::Cause;
 
 use crate::certificates;
 use crate::cluster::Cluster;
@@ -67,9 +68,8 @@ pub(crate) fn fold(cluster: &Cluster<'_>, findings: Vec<Finding>) -> Vec<Finding
     }
     // A leader suggests that a majority runs, so the fault is on the way to it. A refusal comes from the machine itself.
     if cluster.leader.is_some() && cluster.voters_up() < cluster.majority() {
-        groups.fold("member-unreachable", |one, other| {
-            has_same_failure_reason(one, other) && !one.evidence.ends_with("refused")
-        });
+        let refuses = |id: u64| cluster.links_to(id).any(|(_, link)| link.cause() == Cause::Refused);
+        groups.fold("member-unreachable", |one, other| has_same_failure_reason(one, other) && !refuses(one.member_id));
     }
     groups.finish()
 }

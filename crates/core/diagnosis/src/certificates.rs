@@ -115,7 +115,7 @@ pub(crate) fn refusal_of<'a>(cluster: &Cluster<'a>, from: u64, link: &'a LinkFac
         Cause::OtherCertificate => Some(Refusal { owner: link.to, refuser: from, reason: &link.error }),
         Cause::OwnCertificate => Some(Refusal { owner: from, refuser: link.to, reason: told.unwrap_or(&link.error) }),
         Cause::Closed => told.map(|reason| Refusal { owner: from, refuser: link.to, reason }),
-        Cause::Unknown => None,
+        Cause::Unknown | Cause::Refused => None,
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 
 /// A member that is missing has a finding of its own.
 fn endpoint(cluster: &Cluster<'_>, failed: &FailedEndpoint) -> Option<Finding> {
-    let FailedEndpoint { endpoint, error } = failed;
+    let FailedEndpoint { endpoint, error, .. } = failed;
     let owner = cluster.members.iter().find(|member| member.client_urls.iter().any(|url| is_same(endpoint, url)));
     let known = owner.map_or("No member advertises it".to_owned(), |owner| format!("{} runs", cluster.name(owner.id)));
     let finding =

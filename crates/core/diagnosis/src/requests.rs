@@ -6,7 +6,7 @@ use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding
 
 use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};
-use crate::facts::{EndpointCheck, LOGIN_TIMEOUT};
+use crate::facts::EndpointCheck;
 use crate::finding::{Parts, critical, shown, span, warning};
 
 const FIND_THE_CAUSE: &str = "Fix the causes that other findings name. If there are none, check the disks, the CPU load and \
@@ -70,8 +70,8 @@ pub(crate) fn without_login(facts: &ClusterFacts) -> Option<Diagnosis> {
     Some(Diagnosis { findings: vec![finding], unchecked, ..Diagnosis::default() })
 }
 
-pub(crate) fn late_login(FailedEndpoint { endpoint, error }: &FailedEndpoint) -> Option<Finding> {
-    error.starts_with(LOGIN_TIMEOUT).then(|| {
+pub(crate) fn late_login(FailedEndpoint { endpoint, error, login_timed_out }: &FailedEndpoint) -> Option<Finding> {
+    login_timed_out.then(|| {
         critical("writes-fail", format!("Logins time out at {}", shown(endpoint.as_bytes())))
             .because(format!("From here, {}.", shown(error.as_bytes())))
             .so("A login waits for the cluster as a write does, so clients there can't write or log in.")

@@ -102,7 +102,12 @@ fn a_member_that_could_connect_only_with_a_minority_must_not_stop() {
 fn break_links(cluster: &mut ClusterFacts, is_broken: impl Fn(u64, u64) -> bool) {
     for facts in &mut cluster.facts {
         for link in facts.links.iter_mut().filter(|link| is_broken(facts.id, link.to)) {
-            *link = LinkFacts { to: link.to, error: "refused".into(), ..LinkFacts::default() };
+            *link = LinkFacts {
+                to: link.to,
+                error: "refused".into(),
+                cause: proto::quoratepb::link_facts::Cause::Refused as i32,
+                ..LinkFacts::default()
+            };
         }
     }
 }
@@ -310,7 +315,11 @@ fn names_stay_text_and_can_be_removed() {
 fn client_urls_must_answer_and_differ() {
     let fails = |cluster: &mut ClusterFacts| {
         cluster.members[1].client_urls = vec!["http://b:2379".into()];
-        cluster.failed_endpoints.push(FailedEndpoint { endpoint: "b:2379".into(), error: "refused".into() });
+        cluster.failed_endpoints.push(FailedEndpoint {
+            endpoint: "b:2379".into(),
+            error: "refused".into(),
+            login_timed_out: false,
+        });
     };
     assert_eq!(after(fails), ["The endpoint b:2379 does not answer"]);
     let is_down = |cluster: &mut ClusterFacts| {

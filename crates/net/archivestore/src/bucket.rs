@@ -27,7 +27,7 @@ use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::failure::{Action, classify, is_access_denied, no_credentials, wants_checksum};
+use crate::failure::{Action, Refusal, RequestError, classify, no_credentials};
 use crate::services::{Client, Clients};
 use crate::{check_name, check_size, is_name};
 
@@ -75,29 +75,31 @@ impl BucketStore {
         action: Action,
         name: &str,
         call: impl FnOnce(Objects, String) -> F,
-    ) -> Result<T, StoreError>
+    ) -> Result<T, RequestError>
     where
-        F: Future<Output = Result<T, StoreError>> + Send + 'static,
+        F: Future<Output = Result<T, RequestError>> + Send + 'static,
     {
         check_name(name)?;
         let (done, result) = mpsc::sync_channel(1);
         let client = self.clients.current();
         let call = call(Objects { client: client.objects.clone(), prefix: self.prefix.clone() }, name.to_owned());
         let credentials = fetch_credentials(client, action, name.to_owned());
-        let call = credentials.and_then(|()| call);
+        let call = credentials.err_into().and_then(|()| call);
         // The receiver waits below, so sending cannot fail.
         self.runtime.spawn(async move { drop(done.send(call.await)) });
-        result.recv().unwrap_or_else(|_| Err(StoreError::Unavailable(format!("the request for {name} was aborted"))))
+        result
+            .recv()
+            .unwrap_or_else(|_| Err(StoreError::Unavailable(format!("the request for {name} was aborted")).into()))
     }
 
     fn put(&self, name: &str, content: &Bytes) -> Result<(), StoreError> {
         let put = || self.run(Action::Create, name, |objects, name| objects.create(name, content.clone()));
         match put() {
-            Err(error) if wants_checksum(&error) => {
+            Err(RequestError { refusal: Some(Refusal::WantsChecksum), .. }) => {
                 self.clients.use_checksums();
-                put()
+                Ok(put()?)
             }
-            outcome => outcome,
+            outcome => Ok(outcome?),
         }
     }
 
@@ -128,23 +130,22 @@ impl Store for BucketStore {
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
         match self.run(Action::Read, name, Objects::get) {
             // S3 answers so for a missing object if the permission to list is restricted to a prefix.
-            Err(error)
-                if is_access_denied(&error) && self.run(Action::List, name, Objects::appears_in_list) == Ok(false) =>
+            Err(RequestError { refusal: Some(Refusal::AccessDenied), .. })
+                if self.run(Action::List, name, Objects::appears_in_list) == Ok(false) =>
             {
                 Err(StoreError::Missing(name.into()))
             }
-            outcome => outcome,
+            outcome => Ok(outcome?),
         }
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Result<Vec<Listed>, StoreError> {
-        self.run(Action::List, folder.trim_end_matches('/'), |objects, folder| {
-            objects.list(folder, after.map(str::to_owned))
-        })
+        let list = |objects: Objects, folder| objects.list(folder, after.map(str::to_owned));
+        Ok(self.run(Action::List, folder.trim_end_matches('/'), list)?)
     }
 
     fn delete(&self, name: &str) -> Result<(), StoreError> {
-        self.run(Action::Delete, name, Objects::delete)
+        Ok(self.run(Action::Delete, name, Objects::delete)?)
     }
 }
 
@@ -160,14 +161,14 @@ impl Objects {
         self.prefix.parts().chain(Path::from(name).parts()).collect()
     }
 
-    async fn create(self, name: String, content: Bytes) -> Result<(), StoreError> {
+    async fn create(self, name: String, content: Bytes) -> Result<(), RequestError> {
         let limit = RESPONSE_TIMEOUT + Duration::from_secs(content.len() as u64 / UPLOAD_BYTES_PER_SEC_MIN);
         let path = self.path(&name);
         let put = self.client.put_opts(&path, content.into(), PutMode::Create.into());
         within(limit, Action::Create, &name, put).await.map(drop)
     }
 
-    async fn get(self, name: String) -> Result<Bytes, StoreError> {
+    async fn get(self, name: String) -> Result<Bytes, RequestError> {
         let response = within(RESPONSE_TIMEOUT, Action::Read, &name, self.client.get(&self.path(&name))).await?;
         check_size(&name, response.meta.size)?;
         let mut content = Vec::with_capacity(response.meta.size as usize);
@@ -178,7 +179,7 @@ impl Objects {
         Ok(content.into())
     }
 
-    async fn appears_in_list(self, name: String) -> Result<bool, StoreError> {
+    async fn appears_in_list(self, name: String) -> Result<bool, RequestError> {
         let (path, before) = (self.path(&name), self.path(&name[..name.len() - 1]));
         let mut objects = self.client.list_with_offset(Some(&self.prefix), &before);
         while let Some(object) = within(RESPONSE_TIMEOUT, Action::List, &name, objects.try_next()).await? {
@@ -190,7 +191,7 @@ impl Objects {
     }
 
     /// Filters and sorts by itself: not every service can start after a name, or lists in order.
-    async fn list(self, folder: String, after: Option<String>) -> Result<Vec<Listed>, StoreError> {
+    async fn list(self, folder: String, after: Option<String>) -> Result<Vec<Listed>, RequestError> {
         let path = self.path(&folder);
         let mut objects = match after.as_deref().filter(|after| is_name(after)) {
             Some(after) => self.client.list_with_offset(Some(&path), &self.path(after)),
@@ -208,7 +209,7 @@ impl Objects {
         Ok(listed)
     }
 
-    async fn delete(self, name: String) -> Result<(), StoreError> {
+    async fn delete(self, name: String) -> Result<(), RequestError> {
         let path = self.path(&name);
         let delete = async {
             match self.client.delete(&path).await {
@@ -233,9 +234,11 @@ async fn within<T>(
     action: Action,
     name: &str,
     request: impl Future<Output = object_store::Result<T>>,
-) -> Result<T, StoreError> {
+) -> Result<T, RequestError> {
     match tokio::time::timeout(limit, request).await {
         Ok(result) => result.map_err(|error| classify(action, name, &error)),
-        Err(_) => Err(StoreError::Unavailable(action.failed(name, &format!("no response in {} s", limit.as_secs())))),
+        Err(_) => {
+            Err(StoreError::Unavailable(action.failed(name, &format!("no response in {} s", limit.as_secs()))).into())
+        }
     }
 }

@@ -36,7 +36,41 @@ impl Action {
     }
 }
 
-pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) -> StoreError {
+/// A failed request to a bucket.
+#[derive(Debug, PartialEq)]
+pub(crate) struct RequestError {
+    pub error: StoreError,
+    pub refusal: Option<Refusal>,
+}
+
+/// The refusals after which another request can help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The service takes objects only with a checksum.
+    WantsChecksum,
+    /// S3's refusal for a lack of permissions.
+    AccessDenied,
+}
+
+impl From<StoreError> for RequestError {
+    fn from(error: StoreError) -> RequestError {
+        RequestError { error, refusal: None }
+    }
+}
+
+impl From<RequestError> for StoreError {
+    fn from(failed: RequestError) -> StoreError {
+        failed.error
+    }
+}
+
+pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) -> RequestError {
+    let refusal = Response::find(&error.to_string()).and_then(|response| response.refusal());
+    let error = store_error(action, name, error);
+    RequestError { refusal: refusal.filter(|_| matches!(error, StoreError::Refused(_))), error }
+}
+
+fn store_error(action: Action, name: &str, error: &object_store::Error) -> StoreError {
     let unavailable = |cause: &str| StoreError::Unavailable(action.failed(name, cause));
     let refused = |cause: &str| StoreError::Refused(action.failed(name, cause));
     let text = error.to_string();
@@ -71,17 +105,6 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
         (_, 300..=499 | 501) => refused(&cause),
         _ => unavailable(&cause),
     }
-}
-
-/// Whether an error of [`classify`] says that the service takes objects only with a checksum.
-pub(crate) fn wants_checksum(error: &StoreError) -> bool {
-    let StoreError::Refused(why) = error else { return false };
-    ["checksum", "content-md5"].iter().any(|word| why.to_lowercase().contains(word))
-}
-
-/// Whether an error of [`classify`] is S3's refusal for a lack of permissions.
-pub(crate) fn is_access_denied(error: &StoreError) -> bool {
-    matches!(error, StoreError::Refused(why) if why.contains("403 Forbidden: AccessDenied"))
 }
 
 /// For an error of the source of credentials. The bucket has not been asked.
@@ -139,6 +162,15 @@ impl Response {
         };
         let status = status_line.get(..3)?.parse().ok()?;
         Some(Response { status, status_line: status_line.into(), code: element("Code"), message: element("Message") })
+    }
+
+    fn refusal(&self) -> Option<Refusal> {
+        // The services have no common code for a missing checksum.
+        let summary = self.summary().to_lowercase();
+        if ["checksum", "content-md5"].iter().any(|word| summary.contains(word)) {
+            return Some(Refusal::WantsChecksum);
+        }
+        (self.status == 403 && self.code == "AccessDenied").then_some(Refusal::AccessDenied)
     }
 
     fn summary(&self) -> String {

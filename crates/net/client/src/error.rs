@@ -56,12 +56,6 @@ impl Error {
         }
     }
 
-    /// Whether the deadline has passed because the connections failed in TLS.
-    pub fn is_tls_failure(&self) -> bool {
-        let Error::DeadlineExceeded { cause: Some(cause) } = self else { return false };
-        ["tls:", "x509:", "handshake"].iter().any(|word| cause.contains(word))
-    }
-
     /// Formats the error like Go's gRPC library: `rpc error: code = X desc = ...`.
     pub fn rpc_text(&self) -> String {
         let text = match self {

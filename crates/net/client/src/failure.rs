@@ -72,6 +72,14 @@ pub(crate) fn dial_text(address: &str, error: &(dyn StdError + 'static)) -> Stri
     format!("transport: Error while dialing: dial tcp {address}: {reason}")
 }
 
+/// Whether a failed attempt to connect has reached a server. With TLS 1.3, the refusal of a client's certificate arrives
+/// in place of the preface.
+pub(crate) fn is_of_handshake(error: &(dyn StdError + 'static)) -> bool {
+    let mut chain = std::iter::successors(Some(error), |error| (*error).source());
+    matches!(error.downcast_ref(), Some(DialError::NoPreface(_)))
+        || chain.any(|error| error.downcast_ref().and_then(handshake_failure).is_some())
+}
+
 /// Converts tonic's error for a too large message to that of Go's gRPC library.
 fn map_size_limit(code: Code, text: String) -> Error {
     let numbers: Vec<&str> = text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty()).collect();

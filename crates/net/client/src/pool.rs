@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::config::{Config, connector, target};
 use crate::dial::{Dialer, with_port};
 use crate::error::Error;
-use crate::failure::dial_text;
+use crate::failure::{dial_text, is_of_handshake};
 use crate::https_proxy;
 
 /// The shortest interval of keep-alive pings. Servers close connections with more than one ping in five seconds; Go's
@@ -39,7 +39,10 @@ enum ConnectionState {
         generation: u64,
     },
     /// The last attempt failed with this error. The next one follows after the backoff.
-    Failed(String),
+    Failed {
+        text: String,
+        is_in_handshake: bool,
+    },
 }
 
 struct EndpointState {
@@ -146,7 +149,7 @@ impl Pool {
             ConnectionState::Live { channel, generation } => {
                 Some(Connection { channel: channel.clone(), endpoint_index, generation: *generation })
             }
-            ConnectionState::Connecting | ConnectionState::Failed(_) => None,
+            ConnectionState::Connecting | ConnectionState::Failed { .. } => None,
         }
     }
 
@@ -164,9 +167,15 @@ impl Pool {
     /// The error of the last attempt to connect, if an endpoint is unreachable.
     pub fn last_failure(&self) -> Option<String> {
         self.shared.endpoints.iter().find_map(|endpoint| match &*endpoint.state.lock() {
-            ConnectionState::Failed(text) => Some(format!("connection error: desc = \"{text}\"")),
+            ConnectionState::Failed { text, .. } => Some(format!("connection error: desc = \"{text}\"")),
             ConnectionState::Connecting | ConnectionState::Live { .. } => None,
         })
+    }
+
+    pub fn has_failed_handshake(&self) -> bool {
+        let mut endpoints = self.shared.endpoints.iter();
+        endpoints
+            .any(|endpoint| matches!(*endpoint.state.lock(), ConnectionState::Failed { is_in_handshake: true, .. }))
     }
 
     fn start(&self) {
@@ -208,7 +217,8 @@ async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
                 }
             }
             Err(error) => {
-                *endpoint.state.lock() = ConnectionState::Failed(dial_text(&dialer.target.address, &error));
+                let (text, is_in_handshake) = (dial_text(&dialer.target.address, &error), is_of_handshake(&error));
+                *endpoint.state.lock() = ConnectionState::Failed { text, is_in_handshake };
                 shared.changed.notify_waiters();
             }
         }

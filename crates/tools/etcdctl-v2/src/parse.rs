@@ -139,10 +139,18 @@ fn set_flag(
     let flag = flags.iter().find(|flag| has_name(flag, given.name));
     let flag = flag.ok_or_else(|| ParseError::Flag(given.undefined()))?;
     let next = || rest.next().map(flag_text).transpose();
-    let go_reason =
-        |why: String| if why.ends_with("value out of range") { "value out of range" } else { "parse error" };
-    let set = |value: &str| values.add(flag, value).map_err(go_reason);
+    let set = |value: &str| values.add(flag, value).map_err(|_| reason_against(flag, value).flag_text());
     given.apply(flag.kind == FlagType::Bool, next, set).map_err(ParseError::Flag)
+}
+
+/// Go's package `flag` tells only whether an invalid value is a number that is too large.
+fn reason_against(flag: &Flag, value: &str) -> gotext::NumberError {
+    let of_number = match flag.kind {
+        FlagType::Int => gotext::parse_int(value, 0).err(),
+        FlagType::Uint => gotext::parse_uint(value, 0, u64::MAX).err(),
+        _ => None,
+    };
+    of_number.unwrap_or(gotext::NumberError::Syntax)
 }
 
 /// Whether this is the long or the short name of a flag.

@@ -565,6 +565,9 @@ pub struct FailedEndpoint {
     pub endpoint: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    /// The endpoint has accepted the connection, but a login got no response. The password may well be right.
+    #[prost(bool, tag = "3")]
+    pub login_timed_out: bool,
 }
 /// What a member reports about itself. Members also send this to each other.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -797,6 +800,8 @@ pub mod link_facts {
         OtherCertificate = 2,
         /// The other end has accepted the connection, and closed it without a response.
         Closed = 3,
+        /// The other machine has refused the connection, so no process listens there.
+        Refused = 4,
     }
     impl Cause {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -809,6 +814,7 @@ pub mod link_facts {
                 Self::OwnCertificate => "OWN_CERTIFICATE",
                 Self::OtherCertificate => "OTHER_CERTIFICATE",
                 Self::Closed => "CLOSED",
+                Self::Refused => "REFUSED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -818,6 +824,7 @@ pub mod link_facts {
                 "OWN_CERTIFICATE" => Some(Self::OwnCertificate),
                 "OTHER_CERTIFICATE" => Some(Self::OtherCertificate),
                 "CLOSED" => Some(Self::Closed),
+                "REFUSED" => Some(Self::Refused),
                 _ => None,
             }
         }

@@ -2773,6 +2773,14 @@ pub static MESSAGES: &[Message] = &[
                 oneof: None,
             },
             Field { number: 2, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
+            Field {
+                number: 3,
+                name: "login_timed_out",
+                camel: "loginTimedOut",
+                kind: FieldType::Bool,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {
@@ -4795,7 +4803,7 @@ pub static ENUMS: &[Enum] = &[
     },
     Enum {
         name: "quoratepb.LinkFacts.Cause",
-        values: &[("UNKNOWN", 0), ("OWN_CERTIFICATE", 1), ("OTHER_CERTIFICATE", 2), ("CLOSED", 3)],
+        values: &[("UNKNOWN", 0), ("OWN_CERTIFICATE", 1), ("OTHER_CERTIFICATE", 2), ("CLOSED", 3), ("REFUSED", 4)],
     },
     Enum { name: "quoratepb.MemberFacts.Detail", values: &[("NOTHING", 0), ("VERSION", 1), ("STATUS", 2), ("ALL", 3)] },
     Enum { name: "quoratepb.SearchRequest.Target", values: &[("BOTH", 0), ("KEYS", 1), ("VALUES", 2)] },

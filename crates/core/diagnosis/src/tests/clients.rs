@@ -48,7 +48,7 @@ fn latency_counts_after_seconds_for_most_calls_and_after_minutes_for_a_few() {
 
 #[test]
 fn a_login_that_times_out_is_a_write_that_fails() {
-    let late = FailedEndpoint { endpoint: "b:2379".into(), error: facts::LOGIN_TIMEOUT.into() };
+    let late = FailedEndpoint { endpoint: "b:2379".into(), error: facts::LOGIN_TIMEOUT.into(), login_timed_out: true };
     let alone = ClusterFacts { failed_endpoints: vec![late.clone()], ..ClusterFacts::default() };
     assert_eq!(after(|cluster| *cluster = alone), ["Logins time out at b:2379"]);
     assert_eq!(after(|cluster| cluster.failed_endpoints.push(late)), ["Logins time out at b:2379"]);

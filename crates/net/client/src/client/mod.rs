@@ -121,6 +121,11 @@ impl Client {
         self.pool.last_failure()
     }
 
+    /// Whether an endpoint has accepted the last connection, but the handshake of TLS or HTTP/2 has failed.
+    pub fn has_failed_handshake(&self) -> bool {
+        self.pool.has_failed_handshake()
+    }
+
     /// Makes a unary call. Reads are repeated while the service is unavailable, writes only if they were not sent. What
     /// a learner refuses goes to another endpoint. If the server rejects the auth token, the call gets a new one.
     pub async fn call<Req, Res>(&self, method: &Method<Req, Res>, request: Req) -> Result<Res, Error>

@@ -32,12 +32,14 @@ impl Fault {
 
     /// The connection failed after it was opened.
     pub(super) fn broken(error: &hyper::Error) -> Fault {
-        let text = match error.source().and_then(|source| source.downcast_ref::<io::Error>()) {
+        let of_socket = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+        let text = match of_socket {
             Some(source) => tls::error_text(source),
             None if error.is_incomplete_message() || error.is_closed() || error.is_canceled() => "EOF".to_owned(),
             None => error.to_string(),
         };
-        Fault { of_network: text.starts_with("read: "), text, sent: true }
+        let is_reset = of_socket.is_some_and(|source| source.kind() == io::ErrorKind::ConnectionReset);
+        Fault { text, sent: true, of_network: is_reset }
     }
 
     /// The cause within an error of the pool, whose own text is generic.

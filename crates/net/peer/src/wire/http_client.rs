@@ -59,6 +59,7 @@ pub(crate) enum HttpError {
 impl HttpError {
     pub fn cause(&self) -> Cause {
         let (failure, otherwise) = match self {
+            HttpError::Connect(failure) if failure.kind() == io::ErrorKind::ConnectionRefused => (None, Cause::Refused),
             HttpError::Connect(failure) => (Some(failure), Cause::Unknown),
             // With TLS 1.3, the server's verdict arrives after the handshake.
             HttpError::Http(error) => (io_error_of(error), Cause::Closed),

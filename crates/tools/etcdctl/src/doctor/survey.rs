@@ -31,7 +31,11 @@ impl Survey {
         if survey.answers.is_empty() && !has_late_login {
             return Err(Exit::error(no_answer(&failures)));
         }
-        let failed = |(endpoint, error): (String, NoAnswer)| FailedEndpoint { endpoint, error: error.to_string() };
+        let failed = |(endpoint, error): (String, NoAnswer)| FailedEndpoint {
+            endpoint,
+            error: error.to_string(),
+            login_timed_out: error.is_late_login(),
+        };
         survey.facts.failed_endpoints.extend(failures.into_iter().map(failed));
         survey.ask_others(ctx, asks_all).await;
         if survey.facts.members.is_empty() && survey.facts.facts.iter().any(|facts| facts.leader != 0) {

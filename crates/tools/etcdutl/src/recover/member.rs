@@ -33,7 +33,7 @@ pub fn inspect(endpoint: &str, tls: Option<tls::Connector>) -> Result<(Summary, 
 
 async fn summary(unlimited: &Client, endpoint: &str) -> Result<Summary, Failure> {
     let client = unlimited.until(Some(Instant::now() + STATUS_TIMEOUT));
-    let status = client.call(&methods::STATUS, StatusRequest {}).await.map_err(explained)?;
+    let status = client.call(&methods::STATUS, StatusRequest {}).await.map_err(|error| explained(&client, error))?;
     // Only for names in the report; a learner refuses this call.
     let members =
         client.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: false }).await.unwrap_or_default();
@@ -73,10 +73,10 @@ async fn integrity_of(client: &Client, member_id: u64) -> Option<IntegrityFacts>
 }
 
 /// A login needs a majority, so there are no flags for one.
-fn explained(error: client::Error) -> Failure {
+fn explained(client: &Client, error: client::Error) -> Failure {
     if let client::Error::DeadlineExceeded { cause: Some(cause) } = &error {
-        return format!("{cause}{}", if error.is_tls_failure() { "; check --cacert, --cert and --key" } else { "" })
-            .into();
+        let hint = if client.has_failed_handshake() { "; check --cacert, --cert and --key" } else { "" };
+        return format!("{cause}{hint}").into();
     }
     match error.code() {
         Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument => {
@@ -90,6 +90,7 @@ fn explained(error: client::Error) -> Failure {
 impl RunningMember {
     pub fn write(&self, file: &mut impl Write) -> Result<(), Failure> {
         let silent = |_| format!("the member sent nothing for {} s", PART_TIMEOUT.as_secs());
+        let explained = |error| explained(&self.client, error);
         self.runtime.block_on(async {
             let open = self.client.open_answers::<_, SnapshotResponse>(streams::SNAPSHOT, SnapshotRequest {});
             let mut parts = timeout(PART_TIMEOUT, open).await.map_err(silent)?.map_err(explained)?;
