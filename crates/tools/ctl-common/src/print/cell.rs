@@ -31,7 +31,11 @@ pub fn escaped(bytes: &[u8]) -> String {
 
 /// Each byte as `\xNN`, for `--hex`.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect()
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    // Formatting each byte would take longer than receiving it.
+    let escaped = |byte: &u8| [b'\\', b'x', DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
+    let escapes: Vec<[u8; 4]> = bytes.iter().map(escaped).collect();
+    String::from_utf8(escapes.into_flattened()).expect("invariant: the escapes are ASCII")
 }
 
 fn is_kept(byte: &u8) -> bool {
