@@ -206,8 +206,10 @@ impl Drop for ReceivedDbGuard {
     }
 }
 
-/// A received database is synced in parts. One sync of gigabytes would stall every log on the same disk.
-const SYNC_BYTES: u64 = 4 << 20;
+/// A received database goes to the device in parts. One sync of gigabytes would stall every log on the same disk.
+const WRITE_BACK_BYTES: u64 = 4 << 20;
+/// A sync keeps the transfer from running far ahead of the device. It is rare, because it may take long whatever its size.
+const SYNC_BYTES: u64 = 64 << 20;
 
 /// A database that is being received.
 pub struct IncomingDb {
@@ -228,6 +230,9 @@ impl IncomingDb {
         self.file.write_all_at(self.len, bytes)?;
         let before = self.len;
         self.len += bytes.len() as u64;
+        if before / WRITE_BACK_BYTES != self.len / WRITE_BACK_BYTES {
+            self.file.start_write_back();
+        }
         if before / SYNC_BYTES == self.len / SYNC_BYTES { Ok(()) } else { self.file.sync_data() }
     }
 
@@ -291,4 +296,19 @@ pub fn received_dbs(disk: &dyn Disk, dir: &MemberDir) -> io::Result<Vec<(u64, Pa
     let snap = dir.snap();
     let index_of = |name: &String| u64::from_str_radix(name.strip_suffix(".snap.db")?, 16).ok();
     Ok(disk.list(&snap)?.iter().filter_map(|name| Some((index_of(name)?, snap.join(name)))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_database_waits_for_few_syncs() {
+        let (disk, dir) = (Arc::new(disk::MemDisk::new(1)), MemberDir::new(std::path::Path::new("/data"), None));
+        disk.create_dir_all(&dir.snap(), 0o700).unwrap();
+        let mut incoming = SnapshotReceiver::new(disk.clone(), dir).begin(7).unwrap();
+        let (before, part) = (disk.counters().syncs, vec![1; 1 << 20]);
+        (0..80).for_each(|_| incoming.write(&part).unwrap());
+        assert!((1..=5).contains(&(disk.counters().syncs - before)), "{:?}", disk.counters());
+    }
 }
