@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::backend::Processes;
 use crate::campaign::Script;
 use crate::options::{Generator, Options, Programs};
-use crate::{BoxError, answers, procedures};
+use crate::{BoxError, can_stop, procedures};
 
 pub type Counts = BTreeMap<String, u64>;
 
@@ -89,7 +89,7 @@ pub fn run_inside(options: &Options, folder: &Path) -> Result<(), BoxError> {
     let judge = match options.generator {
         Generator::Actions => judge_actions,
         Generator::Procedures => procedures::judge,
-        Generator::Answers => answers::judge,
+        Generator::CanStop => can_stop::judge,
     };
     let Verdict { failure, counts, trace, actions_begun } = judge(&options.programs, folder, &text)?;
     let result = json!({"failure": failure, "counts": counts, "actions_begun": actions_begun});

@@ -3,9 +3,9 @@
 //! The program starts itself once for each run, in new namespaces. So all runs have the same addresses and names, and
 //! no server outlives its run.
 
-mod answers;
 mod backend;
 mod campaign;
+mod can_stop;
 mod clients;
 mod flags;
 mod gateway;
@@ -41,12 +41,12 @@ fn run() -> Result<bool, BoxError> {
     match (&options.mode, options.generator) {
         (Mode::Seeds, Generator::Actions) => campaign::run_seeds(&options),
         (Mode::Seeds, Generator::Procedures) => procedures::run_seeds(&options),
-        (Mode::Seeds, Generator::Answers) => answers::run_seeds(&options),
+        (Mode::Seeds, Generator::CanStop) => can_stop::run_seeds(&options),
         (Mode::Replay(text), Generator::Actions) => campaign::replay_actions(&options, &operator::parse_actions(text)?),
         (Mode::Replay(text), Generator::Procedures) => {
             campaign::replay(&options, &operator::procedures::parse_steps(text)?)
         }
-        (Mode::Replay(text), Generator::Answers) => campaign::replay(&options, &operator::answers::parse_steps(text)?),
+        (Mode::Replay(text), Generator::CanStop) => campaign::replay(&options, &operator::can_stop::parse_steps(text)?),
         (Mode::Upgrade, _) => upgrade::run(&options),
         (Mode::Inside(folder), _) => isolated::run_inside(&options, folder).map(|()| true),
     }

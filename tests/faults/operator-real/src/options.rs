@@ -25,7 +25,7 @@ pub struct Options {
 pub enum Generator {
     Actions,
     Procedures,
-    Answers,
+    CanStop,
 }
 
 pub enum Mode {
@@ -110,8 +110,8 @@ fn command() -> Command {
                 .help("Runs what people do to the files, on etcd 3.7 and on Quorate, and compares the results")
                 .action(ArgAction::SetTrue)
                 .conflicts_with("upgrade"),
-            Arg::new("answers")
-                .long("answers")
+            Arg::new("can-stop")
+                .long("can-stop")
                 .help("Stops and kills members where can-stop and doctor allow it, beside other faults; needs cc")
                 .action(ArgAction::SetTrue)
                 .conflicts_with_all(["upgrade", "procedures"]),
@@ -134,9 +134,9 @@ impl Options {
             Some(minutes) => Extent::Time(Duration::from_secs(60 * minutes)),
             None => Extent::Seeds(count("seeds").ok_or("a default is missing")?),
         };
-        let generator = match (matches.get_flag("procedures"), matches.get_flag("answers")) {
+        let generator = match (matches.get_flag("procedures"), matches.get_flag("can-stop")) {
             (true, _) => Generator::Procedures,
-            (_, true) => Generator::Answers,
+            (_, true) => Generator::CanStop,
             _ => Generator::Actions,
         };
         Ok(Options {

@@ -10,12 +10,12 @@
 //! | a check | a function and its row in `checks/mod.rs` |
 //! | a destructive action | a variant of `Harm` in `record/harm.rs`, with the promises that it ends |
 //!
-//! [`procedures`] is a second generator, for what people do to the files. Its oracle is etcd. [`answers`] is a third,
+//! [`procedures`] is a second generator, for what people do to the files. Its oracle is etcd. [`can_stop`] is a third,
 //! which does what `can-stop` and `doctor` say is safe.
 
 mod action;
-pub mod answers;
 mod backend;
+pub mod can_stop;
 mod checks;
 pub mod damage;
 mod events;

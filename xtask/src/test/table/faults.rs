@@ -121,10 +121,10 @@ pub fn faults() -> Vec<Suite> {
             ),
         suite("operator-can-stop", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
-            .short(Shared, "{checked}/operator-real --answers --ours {checked} {3.7} --from 9 --seeds 3")
+            .short(Shared, "{checked}/operator-real --can-stop --ours {checked} {3.7} --from 9 --seeds 3")
             .full(
                 Shared,
-                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 45 --jobs 8",
+                "{checked}/operator-real --can-stop --ours {checked} {3.7} --from $(seeds 1) --minutes 45 --jobs 8",
             ),
         suite(
             "operator-upgrade",

@@ -10,9 +10,10 @@ impl Record {
     /// `via` is the state of the member that got the command, from just before.
     pub fn note_command(&mut self, via: &MemberState, command: &Command, outcome: Outcome, now: Duration) {
         let changes_keys = matches!(command, Command::DeleteAll | Command::CopyKeys { .. });
-        let has_older_member = !self.select(|record| record.program != Program::Current).is_empty();
-        let has_older_process = self.machines.values().any(|record| record.runs(Program::Previous));
-        if changes_keys && (has_older_member || has_older_process) {
+        let has_etcd_member = !self.select(|record| record.program.is_etcd()).is_empty();
+        let has_etcd_process =
+            self.machines.values().any(|record| record.runs(Program::Etcd35) || record.runs(Program::Etcd37));
+        if changes_keys && (has_etcd_member || has_etcd_process) {
             self.harms.insert(Harm::SettingsExposed);
         }
         let Some(cluster) = self.clusters.get_mut(&via.cluster) else { return };

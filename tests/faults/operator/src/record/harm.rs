@@ -11,7 +11,7 @@ pub(crate) enum Harm {
     Duplicated,
     /// A new cluster was forced while other machines have data of the old one. Both have the same ID.
     Forked,
-    /// Keys were copied or deleted while a member ran the last release, which takes such keys for its settings.
+    /// Keys were copied or deleted while a member ran etcd, which doesn't put the cluster's settings back when it leads.
     SettingsExposed,
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use operator::answers::{LinkFault, Step};
+use operator::can_stop::{LinkFault, Step};
 use operator::{Machine, Machines, Observation, Program, Signal};
 use testkit::cluster::AsMember;
 use testkit::faults::SlowDisk;

@@ -5,7 +5,7 @@ mod run;
 
 use std::path::Path;
 
-use operator::answers::{Step, format_steps, generate, parse_steps};
+use operator::can_stop::{Step, format_steps, generate, parse_steps};
 
 use self::cluster::Cluster;
 use crate::BoxError;
@@ -33,7 +33,7 @@ const FURTHER_EVENTS: [&str; 13] = [
 ];
 
 impl Script for Step {
-    const OPTIONS: &[&str] = &["--answers"];
+    const OPTIONS: &[&str] = &["--can-stop"];
 
     fn format(steps: &[Step]) -> String {
         format_steps(steps)

@@ -3,7 +3,7 @@
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use operator::answers::Step;
+use operator::can_stop::Step;
 use operator::{Machine, Machines, Observation, Program, Signal};
 use serde_json::Value;
 
