@@ -20,14 +20,15 @@ use state::Version;
 
 use crate::config::{Dialing, Identity};
 use crate::host::{HashKv, HashKvError, PromoteError};
-use crate::wire::{HttpClient, HttpError, HttpRequest, PeerUrl, headers, json};
+use crate::wire::{HttpClient, HttpError, HttpRequest, PeerUrl, Priority, headers, json};
 
 /// The largest accepted response. Member lists, and leases with their keys, are much smaller.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The longest quotation of a response in an error.
 const QUOTED_BYTES_MAX: usize = 512;
 
-/// Sends requests to other members. Clones share their connections, which belong to the runtime of the first request.
+/// Sends requests to other members. Clones share their connections. A running member has one client, that of its
+/// [`crate::Transport`].
 #[derive(Clone)]
 pub struct PeerClient {
     http_client: HttpClient,
@@ -78,12 +79,23 @@ pub enum CallError<E: std::error::Error> {
 }
 
 impl PeerClient {
+    /// A client with connections of its own. They belong to the runtimes that send the requests.
     pub fn new(dialing: Dialing) -> PeerClient {
         PeerClient::with(HttpClient::new(dialing))
     }
 
     pub(crate) fn with(http_client: HttpClient) -> PeerClient {
         PeerClient { http_client, lease_routes: leases::Routes::default() }
+    }
+
+    /// A clone that uses only connections which are opened from now on. An old connection keeps working even if a new one
+    /// would fail, for example after a certificate or a name has changed.
+    pub fn with_new_connections(&self) -> PeerClient {
+        PeerClient { http_client: self.http_client.with_new_connections(), lease_routes: self.lease_routes.clone() }
+    }
+
+    fn with_priority(&self, priority: Priority) -> PeerClient {
+        PeerClient { http_client: self.http_client.with_priority(priority), lease_routes: self.lease_routes.clone() }
     }
 
     /// Returns the member list and the cluster ID of the member at `url`.

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use state::Version;
 
+use crate::wire::PeerUrl;
+
 /// The identity of this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
@@ -29,7 +31,7 @@ pub struct Config {
 /// How to open connections to other members, and how long reads and writes may stall in both directions.
 #[derive(Clone, Debug)]
 pub struct Dialing {
-    /// The limit for opening a connection.
+    /// The limit for opening a connection. A TLS handshake has ten more seconds.
     pub timeout: Duration,
     /// The longest time without received data on a stream, or before a request.
     pub read_timeout: Duration,
@@ -46,6 +48,11 @@ impl Dialing {
     pub fn new(election_timeout: Duration) -> Dialing {
         let timeout = Duration::from_secs(1) + election_timeout;
         Dialing { timeout, read_timeout: IO_TIMEOUT, write_timeout: IO_TIMEOUT, local_address: None, connector: None }
+    }
+
+    /// The longest time until a connection to this URL is open.
+    pub(crate) fn connect_time_max(&self, url: &PeerUrl) -> Duration {
+        self.timeout + if url.tls { HANDSHAKE_TIMEOUT } else { Duration::ZERO }
     }
 }
 
@@ -103,12 +110,14 @@ impl Default for Limits {
 
 /// etcd's timeout for reads and writes between members.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
+/// etcd's timeout for a TLS handshake with another member.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of heartbeats on idle streams. Three fit into [`IO_TIMEOUT`], which etcd's members always use, whatever
 /// this member's own timeouts are.
 pub(crate) const LINK_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1667);
-/// The shortest time between two attempts to open a stream.
+/// The shortest time between two attempts to open a stream, or after a failed handshake.
 pub(crate) const DIAL_BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// The longest time between two attempts to open a stream.
+/// The longest time between two attempts to open a stream, or after a failed handshake.
 pub(crate) const DIAL_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The limit for a whole request with a raft message.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);

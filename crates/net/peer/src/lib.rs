@@ -2,8 +2,8 @@
 //! snapshots, and requests for members, versions, leases and hashes.
 //!
 //! [`Transport`] is the handle for other threads. All work is done by [`TransportTask::run`], on the thread that polls it,
-//! except that each snapshot transfer and each host name lookup occupies a thread of that runtime's blocking pool, and
-//! that [`Transport::send`] writes small messages itself. The
+//! with three exceptions. Each snapshot transfer and each host name lookup occupies a thread of that runtime's blocking pool.
+//! TLS handshakes have a thread of their own. And [`Transport::send`] writes small messages itself. The
 //! transport uses the member through [`Host`], and reports events for metrics to [`Observer`]. [`PeerClient`] sends
 //! single requests to other members, from any runtime.
 //!
@@ -22,7 +22,8 @@
 //! | snapshots sent, snapshots received | `snapshots_max` each | reported as failed; refused with status 500 |
 //! | TLS handshakes | see [`tls::Acceptor`] | the oldest is aborted |
 //! | connections | `connections_max`, `connections_per_address_max` | the new connection is closed |
-//! | lease requests to one URL | 16 batches at once; of requests for a single lease, 200 to etcd and 100 to Quorate | the request waits |
+//! | renewals at one URL | 16 batches at once; of single ones, 200 to etcd and 100 to Quorate | the request waits |
+//! | all other requests to one address | 112 at once, of which 96 may ask for a lease's time | the request waits |
 //! | senders outside the member list | `remotes_max` | one that isn't connected is removed; otherwise the new one is ignored |
 //! | bodies of raft messages | `body_bytes_max` each, `bodies_bytes_max` together | refused with status 400 |
 //!

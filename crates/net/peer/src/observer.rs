@@ -29,6 +29,8 @@ pub trait Observer: Send + Sync + 'static {
     /// `etcd_network_active_peers{Local,Remote}`, and `etcd_network_disconnected_peers_total` if the peer became
     /// inactive
     fn activity(&self, remote: u64, active: bool) {}
+    /// Whether raft has any connection to the peer, also one that the peer has opened. No metric shows it.
+    fn connected(&self, remote: u64, is_connected: bool) {}
     /// `etcd_network_snapshot_send_inflights_total{To}`, incremented
     fn snapshot_send_began(&self, to: u64) {}
     /// `etcd_network_snapshot_send_inflights_total{To}`, decremented, and `etcd_network_snapshot_send_success`,

@@ -46,7 +46,7 @@ async fn keep_confirming(archive: &SharedArchiveState, handle: &MemberHandle) {
 }
 
 async fn look_for_second_archives(archive: &SharedArchiveState, handle: &MemberHandle) {
-    let peers = PeerClient::new(handle.dialing().clone());
+    let peers = handle.peer_client();
     // The members with another store. One that doesn't answer stays here, because its silence has fixed nothing.
     let mut separate = BTreeSet::new();
     loop {
@@ -55,7 +55,7 @@ async fn look_for_second_archives(archive: &SharedArchiveState, handle: &MemberH
         let mut others = handle.view().members().to_proto();
         others.retain(|member| own_run.is_some() && member.id != handle.member_id());
         separate.retain(|id| others.iter().any(|member| member.id == *id));
-        for report in join_all(others.iter().map(|member| report_of(&peers, member))).await.into_iter().flatten() {
+        for report in join_all(others.iter().map(|member| report_of(peers, member))).await.into_iter().flatten() {
             let run = Run { after_index: report.archived_after_index, last_index: report.archived_last_index };
             // Members with different URLs are meant to have different archives.
             if report.archive_url == archive.url && own_run.is_some_and(|own| own.overlaps(run)) {

@@ -108,7 +108,7 @@ impl AutopilotDriver {
         Arc::new(AutopilotDriver {
             member: member.clone(),
             archive,
-            peers: PeerClient::new(member.dialing().clone()),
+            peers: member.peer_client().clone(),
             options: config.automation.autopilot.clone(),
             leader_flags: config::member_options::leader_flags(config),
             settings: Mutex::new(settings),

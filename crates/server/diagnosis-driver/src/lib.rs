@@ -110,7 +110,7 @@ impl Doctor {
         Arc::new(Doctor {
             member: member.clone(),
             activity: activity.clone(),
-            peers: links::Connections::new(member.dialing().clone()),
+            peers: links::Connections::new(member.peer_client()),
             message_bytes_max: (config.max_request_bytes as usize)
                 .max(BATCH_BYTES_MAX)
                 .saturating_add(MESSAGE_OVERHEAD_BYTES),

@@ -22,22 +22,20 @@ const LARGEST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Everybody may ask for `/can-stop`, which must not keep a link full. So such a transfer counts for this many times as long
 /// as it took.
 const TRANSFER_REUSE_FACTOR: u32 = 4;
-/// Connections are replaced at this age. An old connection keeps working even if a new one would fail, for example
-/// after a certificate or name has changed.
+/// Older connections prove nothing about the link.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// Connections that are separate from those of other requests, so that forwarded calls don't delay a measurement.
+/// The recent connections to the other members.
 pub(crate) struct Connections {
-    dialing: Dialing,
     current: Mutex<(Instant, PeerClient)>,
     /// By URL: until when the last transfer of the largest write counts, and whether it was complete.
     transfers: Mutex<BTreeMap<String, (Instant, bool)>>,
 }
 
 impl Connections {
-    pub fn new(dialing: Dialing) -> Connections {
-        let current = Mutex::new((Instant::now(), PeerClient::new(dialing.clone())));
-        Connections { current, dialing, transfers: Mutex::default() }
+    pub fn new(client: &PeerClient) -> Connections {
+        let current = Mutex::new((Instant::now(), client.with_new_connections()));
+        Connections { current, transfers: Mutex::default() }
     }
 
     pub fn client(&self) -> PeerClient {
@@ -52,7 +50,7 @@ impl Connections {
     fn client_not_older_than(&self, age_max: Duration) -> PeerClient {
         let mut current = self.current.lock();
         if current.0.elapsed() >= age_max {
-            *current = (Instant::now(), PeerClient::new(self.dialing.clone()));
+            *current = (Instant::now(), current.1.with_new_connections());
         }
         current.1.clone()
     }
@@ -82,7 +80,7 @@ impl Doctor {
         let url = match self.find(member).await {
             Ok(url) => url,
             Err(error @ Unanswered::Request(RequestError::Unreachable { cause, .. })) => {
-                let has_old_connection = self.member.metrics().peers.is_active(member.id);
+                let has_old_connection = self.member.metrics().peers.is_connected(member.id);
                 return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
             }
             Err(error) => return failed(error.to_string()),
@@ -121,7 +119,7 @@ impl Doctor {
     pub(crate) async fn refusal_of(&self, next: &tls::Settings, members: &[Member]) -> Option<String> {
         // Files that can't be loaded are reported by their paths.
         let connector = tls::Connector::new(next, &[]).ok()?;
-        let peers = PeerClient::new(Dialing { connector: Some(connector), ..self.peers.dialing.clone() });
+        let peers = PeerClient::new(Dialing { connector: Some(connector), ..self.member.dialing().clone() });
         let refusal_by = async |member: &Member| {
             let url = self.find(member).await.ok()?;
             peers.members(url, 2 * self.timeout()).await.err()

@@ -10,7 +10,7 @@ use disk::{Disk, RealDisk};
 use futures_util::future::join_all;
 use integrity::repair::{DAY, Obstacle, REPAIRS_PER_DAY_MAX};
 use node::repair::{StagedDb, reason_to_keep_offline};
-use peer::Dialing;
+use peer::{Dialing, PeerClient};
 use proto::etcdserverpb::Member;
 use proto::quoratepb::IntegrityFacts;
 use runtime::service_manager::StartTimeoutExtension;
@@ -48,7 +48,8 @@ pub async fn replace_database(
     let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
     let known = LastKnown::read(&(Arc::new(RealDisk) as Arc<dyn Disk>), &dir)?;
     let reason = reason_to_keep_offline(&RealDisk, &dir, is_ahead).map_err(FetchError::from)?;
-    let peers = Peers { is_unopened: true, ..Peers::new(dialing, known.cluster_id, known.member_id, config) };
+    let peers =
+        Peers { is_unopened: true, ..Peers::new(PeerClient::new(dialing), known.cluster_id, known.member_id, config) };
     let own = IntegrityFacts {
         id: known.member_id,
         repairs_in_last_day: fetch::repairs_in_last_day(&dir),
@@ -127,7 +128,7 @@ pub async fn may_rejoin(
     set_aside_ages: &[Duration],
 ) -> Result<(), Obstacle> {
     let Listing { cluster_id, members, own_id, is_paused } = listing;
-    let survey = Peers::new(dialing, cluster_id, own_id, config).survey(members).await;
+    let survey = Peers::new(PeerClient::new(dialing), cluster_id, own_id, config).survey(members).await;
     let repairs_in_last_day = set_aside_ages.iter().filter(|age| **age < DAY).count() as i64;
     let own = IntegrityFacts { id: own_id, paused: is_paused, repairs_in_last_day, ..IntegrityFacts::default() };
     let can_keep_more = MemberDir::new(&config.data_dir, None).check_kept_bound(&RealDisk).is_ok();

@@ -90,7 +90,7 @@ impl IntegrityDriver {
             member: member.clone(),
             repairs_itself: config.automation.repairs_itself,
             has_corruption_check: config::member_options::has_corruption_check(config),
-            peers: survey::Peers::new(member.dialing().clone(), member.cluster_id(), facts.id, config),
+            peers: survey::Peers::new(member.peer_client().clone(), member.cluster_id(), facts.id, config),
             facts: Mutex::new(facts),
             scrubbed_at: Mutex::default(),
             is_scrub_wanted: AtomicBool::new(false),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::Config;
 use futures_util::future::join_all;
 use integrity::repair::Situation;
-use peer::{Dialing, PeerClient, RequestError, Unanswered};
+use peer::{PeerClient, RequestError, Unanswered};
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{DatabaseRequest, IntegrityFacts, IntegrityRequest, IntegrityResponse};
 
@@ -41,9 +41,9 @@ impl Survey {
 }
 
 impl Peers {
-    pub fn new(dialing: Dialing, cluster_id: u64, own_id: u64, config: &Config) -> Peers {
+    pub fn new(client: PeerClient, cluster_id: u64, own_id: u64, config: &Config) -> Peers {
         let timeout = crate::APPLIER_TIMEOUT + config.election_timeout;
-        Peers { client: PeerClient::new(dialing), cluster_id, timeout, own_id, is_unopened: false }
+        Peers { client, cluster_id, timeout, own_id, is_unopened: false }
     }
 
     pub async fn survey(&self, members: Vec<Member>) -> Survey {

@@ -78,7 +78,7 @@ impl MemberContext {
         self.settings.quota_bytes
     }
 
-    /// How to connect to other members.
+    /// How to connect to other members. Requests go through [`MemberContext::peer_client`].
     pub fn dialing(&self) -> &Dialing {
         &self.settings.dialing
     }
@@ -170,7 +170,7 @@ impl MemberContext {
         &self.granted_locks
     }
 
-    /// Sends requests to other members on behalf of clients.
+    /// Sends requests to other members, on connections that all parts of the member share.
     pub fn peer_client(&self) -> &PeerClient {
         &self.forwarding.client
     }
@@ -368,9 +368,9 @@ pub struct Forwarding {
 }
 
 impl Forwarding {
-    pub(crate) fn new(dialing: Dialing) -> Forwarding {
+    pub(crate) fn new(client: PeerClient) -> Forwarding {
         Forwarding {
-            client: PeerClient::new(dialing),
+            client,
             unreachable_leader: AtomicU64::new(0),
             working_url: AtomicUsize::new(0),
             answers: AtomicU64::new(0),

@@ -138,7 +138,7 @@ fn context(config: &Config, parts: &Parts, leader: watch::Receiver<u64>) -> io::
         sharing,
         hubs,
         granted_locks: Default::default(),
-        forwarding: Forwarding::new(dialing.clone()),
+        forwarding: Forwarding::new(parts.transport.client()),
         metrics: metrics.clone(),
         gauges: Arc::default(),
         was_verified_at_start: booted.applier.state().store().is_verified(),

@@ -70,7 +70,7 @@ impl Checks {
             calls: JoinSet::new(),
             calls_max,
             calling,
-            peers: PeerClient::new(handle.dialing().clone()),
+            peers: handle.peer_client().clone(),
             requests,
             exchanges: JoinSet::new(),
             asked: BTreeSet::new(),

@@ -21,10 +21,14 @@ use tokio::time::Instant;
 
 use super::{CallError, PeerClient, RequestError, decode, expect_ok, quote};
 use crate::host::LeaseError;
-use crate::wire::{IDLE_CONNECTIONS_MAX, headers, renewals};
+use crate::wire::{CONNECTIONS_MAX, Priority, headers, renewals};
 
 /// Concurrent requests with many leases to one URL.
 const BATCHES_MAX: usize = 16;
+/// Concurrent renewals of single leases at a leader of etcd. Each takes a round trip, so a distant leader needs many at a time.
+const SINGLE_RENEWALS_MAX: usize = 200;
+/// Concurrent requests for a lease's time. They leave connections for raft and for checks.
+const TIME_REQUESTS_MAX: usize = CONNECTIONS_MAX - 16;
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member gets no batches after it has refused one. It may have been upgraded by then.
 const BATCH_PAUSE: Duration = Duration::from_mins(1);
@@ -35,8 +39,8 @@ pub(super) type Routes = Arc<Mutex<HashMap<String, Arc<Route>>>>;
 /// The requests to one URL.
 pub(super) struct Route {
     batch_permits: Semaphore,
-    /// For requests about one lease. Each takes a round trip, so a distant leader needs many at a time.
     single_permits: Semaphore,
+    time_permits: Semaphore,
     state: Mutex<RouteState>,
 }
 
@@ -58,7 +62,13 @@ impl PeerClient {
                 renewals::NOT_PRIMARY => Err(CallError::Refused(LeaseError::NotPrimary)),
                 _ => {
                     let body = LeaseKeepAliveRequest { id }.encode_to_vec().into();
-                    let response = self.request_lease(url, "/leases", body, timeout).await?;
+                    let route = self.route(url);
+                    // A member of Quorate limits the connections of all followers together, and raft shares that limit. So
+                    // it gets half as many.
+                    let weight = if route.state.lock().is_etcd { 1 } else { 2 };
+                    let _permits = route.single_permits.acquire_many(weight).await;
+                    let client = self.with_priority(Priority::Renewal);
+                    let response = client.request_lease(url, "/leases", body, timeout).await?;
                     Ok(decode::<LeaseKeepAliveResponse>(url, response)?.ttl)
                 }
             }
@@ -74,7 +84,12 @@ impl PeerClient {
         timeout: Duration,
     ) -> Result<LeaseTimeToLiveResponse, CallError<LeaseError>> {
         let body = LeaseInternalRequest { lease_time_to_live_request: Some(request) }.encode_to_vec().into();
-        let response = self.request_lease(url, "/leases/internal", body, timeout).await?;
+        let (route, client) = (self.route(url), self.with_priority(Priority::Bulk));
+        let request = async {
+            let _permit = route.time_permits.acquire().await;
+            client.request_lease(url, "/leases/internal", body, timeout).await
+        };
+        let response = within(url, timeout, request).await??;
         let inner = decode::<LeaseInternalResponse>(url, response)?.lease_time_to_live_response;
         let malformed = || RequestError::Malformed { url: url.to_owned(), reason: "it contains no lease".to_owned() };
         Ok(inner.ok_or_else(malformed)?)
@@ -83,9 +98,12 @@ impl PeerClient {
     fn route(&self, url: &str) -> Arc<Route> {
         let mut routes = self.lease_routes.lock();
         let route = routes.entry(url.to_owned()).or_insert_with(|| {
-            let batch_permits = Semaphore::new(BATCHES_MAX);
-            let single_permits = Semaphore::new(IDLE_CONNECTIONS_MAX);
-            Arc::new(Route { batch_permits, single_permits, state: Mutex::default() })
+            Arc::new(Route {
+                batch_permits: Semaphore::new(BATCHES_MAX),
+                single_permits: Semaphore::new(SINGLE_RENEWALS_MAX),
+                time_permits: Semaphore::new(TIME_REQUESTS_MAX),
+                state: Mutex::default(),
+            })
         });
         route.clone()
     }
@@ -100,7 +118,7 @@ impl PeerClient {
                 return Ok(renewals::ASK_ALONE);
             }
             if state.waiting.len().is_multiple_of(renewals::LEASES_MAX) {
-                tokio::spawn(self.clone().send_batch(url.to_owned(), route.clone()));
+                tokio::spawn(self.with_priority(Priority::Renewal).send_batch(url.to_owned(), route.clone()));
             }
             state.waiting.push_back((id, sender));
         }
@@ -151,17 +169,9 @@ impl PeerClient {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Response<Bytes>, CallError<LeaseError>> {
-        let route = self.route(url);
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"))]);
-        let request = async {
-            // A member of Quorate limits the connections of all followers together, and raft shares that limit. So it
-            // gets half as many.
-            let weight = if route.state.lock().is_etcd { 1 } else { 2 };
-            let _permits = route.single_permits.acquire_many(weight).await;
-            self.request(url, Method::POST, path, body, headers, timeout).await
-        };
-        let response = within(url, timeout, request).await??;
-        route.state.lock().is_etcd = !response.headers().contains_key(headers::REQUESTS_AHEAD);
+        let response = self.request(url, Method::POST, path, body, headers, timeout).await?;
+        self.route(url).state.lock().is_etcd = !response.headers().contains_key(headers::REQUESTS_AHEAD);
         let text = || String::from_utf8_lossy(response.body()).trim().to_owned();
         match response.status() {
             // If a member has no such path, the text is a different one.

@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response};
-use http_body_util::{BodyExt, Empty};
+use http_body_util::BodyExt;
 
 use super::{PeerClient, RequestError, expect_ok, parse_url, quote, to_request_error};
-use crate::wire::{HttpError, padding, time};
+use crate::wire::{HttpError, HttpRequest, padding, time};
 
 const PATH: &str = "/raft/probing";
 /// Fills a packet even on a network with jumbo frames.
@@ -36,15 +36,10 @@ impl PeerClient {
         let (target, bytes) = (parse_url(url)?, bytes.min(padding::RESPONSE_BYTES_MAX));
         let silent = |_| HttpError::TimedOut(silence_max);
         let receive = async {
-            let (headers, body) = (padding::request_headers(bytes), Empty::new().map_err(|never| match never {}));
-            let request = self.http_client.request_streaming(
-                &target,
-                Method::GET,
-                PATH,
-                headers,
-                body.boxed_unsync(),
-                silence_max,
-            );
+            let (headers, path) = (padding::request_headers(bytes), PATH.to_owned());
+            let client = self.http_client.with_new_connections();
+            let request =
+                client.request_large(&target, HttpRequest { method: Method::GET, path, headers, body: Bytes::new() });
             // The lookup and the handshake come first.
             let (head, mut body) = tokio::time::timeout(2 * silence_max, request).await.map_err(silent)??.into_parts();
             let (mut beginning, mut received) = (Vec::<u8>::new(), 0);

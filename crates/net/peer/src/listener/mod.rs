@@ -13,6 +13,7 @@ mod snapshot;
 mod snapshot_pieces;
 
 use std::convert::Infallible;
+use std::io;
 use std::sync::{Arc, Weak};
 
 use http::{Method, Request, StatusCode};
@@ -25,7 +26,7 @@ use netio::{Accepted, Duplex, TimeoutStream};
 
 use crate::peer::StreamKind;
 use crate::transport::TransportContext;
-use crate::wire::{self, pieces, renewals};
+use crate::wire::{self, handshakes, pieces, renewals};
 pub(crate) use connection_limiter::ConnectionLimiter;
 use handlers::mark_as_quorate;
 use response::Response;
@@ -53,21 +54,24 @@ pub(crate) async fn serve(shared: Arc<TransportContext>, socket: Accepted, secur
     let write_timeout = shared.config.dialing.write_timeout;
     let too_many =
         || tracing::warn!("remote-addr" = %address, "rejected connection on peer endpoint: too many connections");
+    let failed =
+        |error: io::Error| tracing::warn!("remote-addr" = %address, %error, "rejected connection on peer endpoint");
     let socket = match wire::accept(socket, write_timeout) {
         Ok(socket) => socket,
-        Err(error) => {
-            tracing::warn!("remote-addr" = %address, %error, "rejected connection on peer endpoint");
-            return;
-        }
+        Err(error) => return failed(error),
     };
     let stream: Box<dyn Duplex> = match shared.config.acceptor.as_ref().filter(|_| secured) {
         None if secured => return,
         None => Box::new(socket),
         // Handshakes have a limit of their own. An incomplete one doesn't count as a connection.
-        Some(acceptor) => match acceptor.accept(socket, from).await {
-            Ok(secured) => Box::new(secured.stream),
-            Err(rejected) => return shared.observer.rejected(&address, &rejected),
-        },
+        Some(acceptor) => {
+            let acceptor = acceptor.clone();
+            match handshakes::run(async move { acceptor.accept(socket, from).await }).await {
+                Ok(Ok(secured)) => Box::new(secured.stream),
+                Ok(Err(rejected)) => return shared.observer.rejected(&address, &rejected),
+                Err(error) => return failed(error),
+            }
+        }
     };
     let Some(_permit) = connection_limiter::acquire(&shared, from) else { return too_many() };
     let read_timeout = shared.config.dialing.read_timeout;

@@ -1,4 +1,7 @@
 //! Tracks whether a peer is connected: a stream is open in either direction, or the last posted message has arrived.
+//!
+//! The metrics and the log follow etcd, for which a member is *active* only while this one can open streams to it. Raft
+//! may still work without those, but forwarded calls don't.
 
 use std::time::Instant;
 
@@ -25,6 +28,7 @@ pub(crate) struct Activity {
     streams: [bool; 4],
     last_post_arrived: bool,
     since: Option<Instant>,
+    is_active: bool,
 }
 
 /// A change between connected and disconnected.
@@ -59,6 +63,12 @@ impl Activity {
         self.streams = [false; 4];
         self.last_post_arrived = false;
         self.update()
+    }
+
+    /// Returns whether the peer is active, if that has changed since the last call. Only members have incoming streams.
+    pub fn active_change(&mut self, is_member: bool) -> Option<bool> {
+        let is_active = if is_member { self.streams[..2].contains(&true) } else { self.since.is_some() };
+        (std::mem::replace(&mut self.is_active, is_active) != is_active).then_some(is_active)
     }
 
     fn update(&mut self) -> Option<ActivityChange> {
@@ -100,6 +110,16 @@ impl StreamKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_whose_port_is_dead_is_connected_but_not_active() {
+        let mut activity = Activity::default();
+        activity.set_stream(Direction::Outgoing, StreamKind::Message, true);
+        activity.set_stream(Direction::Incoming, StreamKind::Message, true);
+        assert_eq!([activity.active_change(true), activity.active_change(true)], [Some(true), None]);
+        assert_eq!(activity.set_stream(Direction::Incoming, StreamKind::Message, false), None);
+        assert_eq!(activity.active_change(true), Some(false));
+    }
 
     #[test]
     fn a_peer_is_connected_while_anything_is_open() {

@@ -280,19 +280,22 @@ impl Peer {
     }
 
     fn report_change(&self, change: Option<ActivityChange>, reason: &dyn Display) {
-        let Some(change) = change else { return };
-        let connected = change == ActivityChange::Connected;
+        if let Some(change) = change {
+            let connected = change == ActivityChange::Connected;
+            self.shared.observer.connected(self.id, connected);
+            if self.is_member() {
+                self.shared.host.activity(self.id, connected);
+            }
+        }
+        let Some(is_active) = self.activity.lock().active_change(self.is_member()) else { return };
         let peer_id = format!("{:x}", self.id);
-        match connected {
+        match is_active {
             true => tracing::info!("peer-id" = %peer_id, "peer became active"),
             false => {
                 tracing::warn!("peer-id" = %peer_id, error = %reason, "peer became inactive (message send to peer failed)")
             }
         }
-        self.shared.observer.activity(self.id, connected);
-        if self.is_member() {
-            self.shared.host.activity(self.id, connected);
-        }
+        self.shared.observer.activity(self.id, is_active);
     }
 
     fn local_id(&self) -> String {

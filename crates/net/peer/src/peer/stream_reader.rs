@@ -17,7 +17,7 @@ use crate::codec::{AppendDecoder, CodecError, Decoded, InputBuffer, MessageDecod
 use crate::config::{DIAL_BACKOFF_MAX, DIAL_BACKOFF_MIN, Dialing};
 use crate::observer::Sender;
 use crate::transport::deliver;
-use crate::wire::{HttpError, headers, read_body};
+use crate::wire::{DialError, HttpError, headers, read_body};
 
 /// The versions that are known to support both kinds of streams.
 const VERSION_MIN: Version = Version::new(2, 1);
@@ -51,7 +51,7 @@ pub(super) async fn run(peer: Arc<Peer>, kind: StreamKind) {
     let mut backoff = DIAL_BACKOFF_MIN;
     let mut refused = RefusedConnections(None);
     loop {
-        let started = Instant::now();
+        let mut pause_from = Instant::now();
         match dial(&peer, kind).await {
             Ok(body) => {
                 backoff = DIAL_BACKOFF_MIN;
@@ -77,9 +77,13 @@ pub(super) async fn run(peer: Arc<Peer>, kind: StreamKind) {
                     "failed to open a stream"
                 );
                 backoff = (backoff * 3 / 2).min(DIAL_BACKOFF_MAX);
+                // Waiting for an unreachable machine was a pause already. A handshake was work, however long it took.
+                if !matches!(error, StreamError::Http(HttpError::Dial(DialError::Connect(_)))) {
+                    pause_from = Instant::now();
+                }
             }
         }
-        wait_to_redial(&peer, started, backoff).await;
+        wait_to_redial(&peer, pause_from, backoff).await;
     }
 }
 
@@ -92,9 +96,9 @@ impl RefusedConnections {
     /// there.
     fn count(&mut self, error: &StreamError, urls: usize) -> bool {
         let refused = match error {
-            StreamError::Http(HttpError::Connect(error)) if error.kind() == ErrorKind::ConnectionRefused => 1,
+            StreamError::Http(HttpError::Dial(error)) if error.cause().kind() == ErrorKind::ConnectionRefused => 1,
             // The process may have been ending at that moment.
-            StreamError::Http(HttpError::Connect(error)) if error.kind() == ErrorKind::ConnectionReset => 0,
+            StreamError::Http(HttpError::Dial(error)) if error.cause().kind() == ErrorKind::ConnectionReset => 0,
             StreamError::Http(HttpError::Http(_)) => 0,
             _ => {
                 self.0 = None;
@@ -107,10 +111,10 @@ impl RefusedConnections {
 }
 
 /// Waits until the next attempt. Returns earlier if the peer connects to this member.
-async fn wait_to_redial(peer: &Peer, started: Instant, backoff: Duration) {
-    sleep_until(started + DIAL_BACKOFF_MIN).await;
+async fn wait_to_redial(peer: &Peer, pause_from: Instant, backoff: Duration) {
+    sleep_until(pause_from + DIAL_BACKOFF_MIN).await;
     tokio::select! {
-        () = sleep_until(started + backoff) => {}
+        () = sleep_until(pause_from + backoff) => {}
         () = peer.contacted.notified() => {}
     }
 }
@@ -131,8 +135,8 @@ async fn dial(peer: &Peer, kind: StreamKind) -> Result<Incoming, StreamError> {
     headers.insert(headers::RAFT_TO, headers::id(peer.id));
     headers.insert(headers::SHORTCUTS, 1.into());
     let body = Empty::new().map_err(|never| match never {}).boxed_unsync();
-    let Dialing { timeout: dial_timeout, read_timeout, write_timeout, .. } = config.dialing;
-    let timeout = dial_timeout + read_timeout;
+    let Dialing { read_timeout, write_timeout, .. } = config.dialing;
+    let timeout = config.dialing.connect_time_max(&url) + read_timeout;
     let request = peer.shared.http_client.request_streaming(&url, Method::GET, &path, headers, body, write_timeout);
     let response = tokio::time::timeout(timeout, request).await;
     let outcome = match response.unwrap_or(Err(HttpError::TimedOut(timeout))) {

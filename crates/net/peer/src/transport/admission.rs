@@ -11,7 +11,7 @@ impl Transport {
     /// Whether the cluster has accepted the addition of this member, by the first peer that has applied all committed
     /// entries. `None` if none answers. Must run on the transport's thread.
     pub async fn has_admitted(&self, id: u64, timeout: Duration) -> Option<bool> {
-        let client = PeerClient::with(self.shared.http_client.clone());
+        let client = self.client();
         // A member that is still catching up has the present members only as remotes.
         let urls = self.shared.all_urls();
         if urls.is_empty() {

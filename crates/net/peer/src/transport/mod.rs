@@ -15,6 +15,7 @@ use proto::etcdserverpb::Member;
 use proto::raftpb::Message;
 use state::Version;
 
+use crate::client::PeerClient;
 use crate::config::Config;
 use crate::host::{BoxFuture, Host, SnapshotSource};
 use crate::listener::{self, ConnectionLimiter, Transfer};
@@ -159,6 +160,11 @@ impl Transport {
         self.submit(Command::Spawn(work));
     }
 
+    /// A client for single requests, which shares the transport's connections. Its requests may come from any runtime.
+    pub fn client(&self) -> PeerClient {
+        PeerClient::with(self.shared.http_client.clone())
+    }
+
     /// The connection status of all other members, sorted by ID.
     pub fn status(&self) -> Vec<PeerStatus> {
         self.shared.status()
@@ -174,6 +180,7 @@ impl TransportTask {
     /// Executes commands until [`Transport::stop`].
     pub async fn run(self) {
         let shared = self.shared;
+        shared.http_client.bind_to_runtime();
         let mut tasks = JoinSet::new();
         let mut unprocessed = Vec::new();
         'serving: loop {

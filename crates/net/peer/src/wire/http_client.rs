@@ -1,6 +1,6 @@
-//! An HTTP/1.1 client for other members. It reuses connections for a short time.
+//! An HTTP/1.1 client for other members.
 
-use std::collections::HashMap;
+use std::error::Error as _;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,19 +15,15 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use nonpoison::Mutex;
+use netio::TimeoutStream;
 use proto::quoratepb::link_facts::Cause;
 use tls::RefusedCertificate;
 use tokio::time::Instant;
 
-use super::connection::connect;
+use super::connection::DialError;
+use super::pool::{Connection, Demand, Loan, Pool, Priority};
 use super::url::PeerUrl;
 use crate::config::Dialing;
-
-/// The most idle connections to one address. Only requests about leases use this many at a time.
-pub(crate) const IDLE_CONNECTIONS_MAX: usize = 200;
-/// Shorter than the 5 s after which the other end closes an idle connection, and longer than the 4 s between probes.
-const IDLE_TIMEOUT: Duration = Duration::from_millis(4800);
 
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
@@ -42,8 +38,8 @@ pub(crate) struct HttpRequest {
 /// The reason why a request has no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
-    #[error("{0}")]
-    Connect(io::Error),
+    #[error(transparent)]
+    Dial(#[from] DialError),
     #[error("{}", io_error_of(.0).map_or_else(|| .0.to_string(), tls::error_text))]
     Http(#[from] hyper::Error),
     #[error("invalid request: {0}")]
@@ -59,8 +55,10 @@ pub(crate) enum HttpError {
 impl HttpError {
     pub fn cause(&self) -> Cause {
         let (failure, otherwise) = match self {
-            HttpError::Connect(failure) if failure.kind() == io::ErrorKind::ConnectionRefused => (None, Cause::Refused),
-            HttpError::Connect(failure) => (Some(failure), Cause::Unknown),
+            HttpError::Dial(error) if error.cause().kind() == io::ErrorKind::ConnectionRefused => {
+                (None, Cause::Refused)
+            }
+            HttpError::Dial(error) => (Some(error.cause()), Cause::Unknown),
             // With TLS 1.3, the server's verdict arrives after the handshake.
             HttpError::Http(error) => (io_error_of(error), Cause::Closed),
             _ => (None, Cause::Unknown),
@@ -74,24 +72,34 @@ impl HttpError {
 }
 
 fn io_error_of(error: &hyper::Error) -> Option<&io::Error> {
-    std::error::Error::source(error)?.downcast_ref()
+    // A failure before the request was written is wrapped once more.
+    std::iter::successors(error.source(), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref())
 }
 
-/// Sends requests, and reuses connections.
+/// Sends requests. Clones share their connections.
 #[derive(Clone)]
 pub(crate) struct HttpClient {
-    dialing: Arc<Dialing>,
-    idle: Arc<Mutex<HashMap<String, Vec<IdleConnection>>>>,
-}
-
-struct IdleConnection {
-    sender: SendRequest<RequestBody>,
-    since: Instant,
+    pool: Arc<Pool>,
+    demand: Demand,
 }
 
 impl HttpClient {
     pub fn new(dialing: Dialing) -> HttpClient {
-        HttpClient { dialing: Arc::new(dialing), idle: Arc::default() }
+        HttpClient { pool: Arc::new(Pool::new(dialing)), demand: Demand::default() }
+    }
+
+    /// Makes the current runtime run the connections, whichever thread sends a request.
+    pub fn bind_to_runtime(&self) {
+        self.pool.bind_to_runtime();
+    }
+
+    pub fn with_priority(&self, priority: Priority) -> HttpClient {
+        HttpClient { pool: self.pool.clone(), demand: Demand { priority, ..self.demand } }
+    }
+
+    /// A clone that uses only connections which are opened from now on.
+    pub fn with_new_connections(&self) -> HttpClient {
+        HttpClient { pool: self.pool.clone(), demand: Demand { opened_since: Some(Instant::now()), ..self.demand } }
     }
 
     /// Sends a request and reads the response of at most `max` bytes, all within `timeout`.
@@ -126,36 +134,66 @@ impl HttpClient {
         max: usize,
         may_repeat: fn(&hyper::Error) -> bool,
     ) -> Result<Response<Bytes>, HttpError> {
-        // A connection is ready only a moment after its last response was read.
-        if let Some(mut sender) = self.take_idle(url)
-            && sender.ready().await.is_ok()
-        {
-            match self.request_on(url, sender, request.clone(), max).await {
-                // The other end closed the idle connection at that moment.
-                Err(HttpError::Http(error)) if may_repeat(&error) => {}
+        let mut demand = self.demand;
+        loop {
+            let asked_at = Instant::now();
+            let loan = self.pool.borrow(url, demand).await?;
+            let is_fresh = loan.began >= asked_at && matches!(loan.connection, Some(Connection::New(_)));
+            match self.request_on(url, loan, request.clone(), max).await {
+                // The other end closed the idle connection at that moment, and maybe all others too.
+                Err(HttpError::Http(error)) if !is_fresh && (error.is_closed() || may_repeat(&error)) => {
+                    demand.opened_since = Some(Instant::now());
+                }
                 outcome => return outcome,
             }
         }
-        let sender = self.connect(url, self.dialing.write_timeout).await?;
-        self.request_on(url, sender, request, max).await
     }
 
     async fn request_on(
         &self,
         url: &PeerUrl,
-        mut sender: SendRequest<RequestBody>,
+        mut loan: Loan,
         request: HttpRequest,
         max: usize,
     ) -> Result<Response<Bytes>, HttpError> {
-        let body = Full::new(request.body).map_err(|never| match never {}).boxed_unsync();
-        let request = build_request(url, request.method, &request.path, request.headers, body)?;
-        let (head, body) = sender.send_request(request).await?.into_parts();
+        let (sender, response) = self.send(url, &mut loan, request).await?;
+        let (head, body) = response.into_parts();
         let body = read_body(body, max).await?;
-        self.keep_idle(url, sender);
+        loan.connection = Some(Connection::Used(sender));
         Ok(Response::from_parts(head, body))
     }
 
-    /// Sends a request on a new connection. The bodies of the request and the response may be endless.
+    /// Sends a request whose response may have any size. Its connection is not used again.
+    pub async fn request_large(&self, url: &PeerUrl, request: HttpRequest) -> Result<Response<Incoming>, HttpError> {
+        let mut loan = self.pool.borrow(url, self.demand).await?;
+        Ok(self.send(url, &mut loan, request).await?.1)
+    }
+
+    /// Takes the connection out of the loan, so that it is closed if the caller gives up.
+    async fn send(
+        &self,
+        url: &PeerUrl,
+        loan: &mut Loan,
+        request: HttpRequest,
+    ) -> Result<(SendRequest<RequestBody>, Response<Incoming>), HttpError> {
+        let body = Full::new(request.body).map_err(|never| match never {}).boxed_unsync();
+        let request = build_request(url, request.method, &request.path, request.headers, body)?;
+        match loan.connection.take().expect("invariant: a loan is used once") {
+            Connection::Used(mut sender) => {
+                // A connection is ready only a moment after its last response was read.
+                sender.ready().await?;
+                let response = sender.send_request(request).await?;
+                Ok((sender, response))
+            }
+            Connection::New(stream) => {
+                let outcome = self.send_first(stream, request).await;
+                loan.record_first_request(outcome.is_ok());
+                Ok(outcome?)
+            }
+        }
+    }
+
+    /// Sends a request on a connection of its own. The bodies of the request and the response may be endless.
     pub async fn request_streaming(
         &self,
         url: &PeerUrl,
@@ -165,59 +203,28 @@ impl HttpClient {
         body: RequestBody,
         write_timeout: Duration,
     ) -> Result<Response<Incoming>, HttpError> {
-        let mut sender = self.connect(url, write_timeout).await?;
-        Ok(sender.send_request(build_request(url, method, path, headers, body)?).await?)
+        let request = build_request(url, method, path, headers, body)?;
+        let stream = self.pool.open_own(url, write_timeout).await?;
+        Ok(self.send_first(stream, request).await?.1)
     }
 
-    /// Opens a connection. It is closed when the sender and the response were dropped.
+    /// Begins HTTP on a connection. It is closed when the sender and the response were dropped.
     ///
-    /// Boxed, so that the state of a TLS handshake is not a part of every request, and so that TLS and HTTP are not
-    /// compiled again in each crate that awaits a request.
-    fn connect<'a>(
-        &'a self,
-        url: &'a PeerUrl,
-        write_timeout: Duration,
-    ) -> BoxFuture<'a, Result<SendRequest<RequestBody>, HttpError>> {
+    /// Boxed, so that HTTP is not compiled again in each crate that awaits a request.
+    fn send_first(
+        &self,
+        stream: TimeoutStream,
+        request: Request<RequestBody>,
+    ) -> BoxFuture<'_, hyper::Result<(SendRequest<RequestBody>, Response<Incoming>)>> {
         Box::pin(async move {
-            let connection = connect(url, &self.dialing, write_timeout).await.map_err(HttpError::Connect)?;
-            let (sender, connection) =
-                http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(connection)).await?;
-            tokio::spawn(async move {
-                // The request returns the error.
-                let _ended = connection.await;
-            });
-            Ok(sender)
+            let (mut sender, connection) =
+                http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
+            // The request comes first, so that it gets the error if the connection has failed already.
+            let response = sender.send_request(request);
+            self.pool.spawn(async move { drop(connection.await) });
+            Ok((sender, response.await?))
         })
     }
-
-    fn take_idle(&self, url: &PeerUrl) -> Option<SendRequest<RequestBody>> {
-        let mut idle = self.idle.lock();
-        let kept = idle.get_mut(&pool_key(url))?;
-        while let Some(IdleConnection { sender, since }) = kept.pop() {
-            if since.elapsed() < IDLE_TIMEOUT && !sender.is_closed() {
-                return Some(sender);
-            }
-        }
-        idle.remove(&pool_key(url));
-        None
-    }
-
-    fn keep_idle(&self, url: &PeerUrl, sender: SendRequest<RequestBody>) {
-        if sender.is_closed() {
-            return;
-        }
-        let mut idle = self.idle.lock();
-        let kept = idle.entry(pool_key(url)).or_default();
-        kept.retain(|idle| idle.since.elapsed() < IDLE_TIMEOUT);
-        if kept.len() < IDLE_CONNECTIONS_MAX {
-            kept.push(IdleConnection { sender, since: Instant::now() });
-        }
-    }
-}
-
-/// Identifies connections that can be used for the same requests.
-fn pool_key(url: &PeerUrl) -> String {
-    format!("{}{}", if url.tls { "tls " } else { "" }, url.authority)
 }
 
 fn build_request(
@@ -249,6 +256,7 @@ pub(crate) async fn read_body(body: Incoming, max: usize) -> Result<Bytes, HttpE
 mod tests {
     use std::net::TcpListener;
 
+    use nonpoison::Mutex;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;

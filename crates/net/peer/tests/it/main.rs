@@ -5,6 +5,7 @@
 mod bad_input;
 mod client;
 mod etcd;
+mod handshakes;
 mod snapshot;
 mod snapshot_cuts;
 mod test_peer;

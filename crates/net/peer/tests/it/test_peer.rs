@@ -288,6 +288,7 @@ impl TestPeer {
         let identity = Identity { member: id, cluster, version, peer_urls: vec![url.clone()] };
         let mut config = Config::new(identity, Duration::from_secs(1));
         adjust(&mut config);
+        let has_tls = config.acceptor.is_some();
         let host = Arc::new(TestHost::default());
         let (transport, running) = Transport::new(config, Arc::new(HostHandle(host.clone())), host.clone());
         let accepting = transport.clone();
@@ -295,7 +296,8 @@ impl TestPeer {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                accepting.serve(netio::Accepted::Tcp(stream.into_std().unwrap()));
+                let socket = netio::Accepted::Tcp(stream.into_std().unwrap());
+                if has_tls { accepting.serve_secured(socket) } else { accepting.serve(socket) }
             }
         }));
         let thread = std::thread::spawn(move || {

@@ -7,7 +7,6 @@
 use config::Config;
 use datadir::boot::{BootError, NewCluster};
 use member::context::MemberContext;
-use peer::PeerClient;
 
 /// The term of the entries that a first start writes itself. Each leader has a later one.
 const BOOTSTRAP_TERM: u64 = 1;
@@ -21,7 +20,7 @@ pub(super) fn applies(config: &Config, member: &MemberContext) -> bool {
 
 /// Ends if a running cluster waits for this peer URL under another ID of the member or of the cluster.
 pub(super) async fn until_refused(config: &Config, member: &MemberContext) -> BootError {
-    let peers = PeerClient::new(member.dialing().clone());
+    let peers = member.peer_client();
     let (member_id, cluster_id) = (member.member_id(), member.cluster_id());
     let is_empty = member.view().kv().revision() == FIRST_REVISION;
     loop {

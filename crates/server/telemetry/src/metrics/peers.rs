@@ -7,7 +7,7 @@ use super::text::{self, MetricType, label};
 use crate::logging::lines;
 use ::peer::{Observer, Sender};
 use nonpoison::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,7 @@ struct Series {
     unknown_senders: usize,
     /// When the certificate of a peer was last refused, and why.
     refusal: Option<(std::time::Instant, String)>,
+    connected: BTreeSet<u64>,
 }
 
 /// The label value of a series. Member IDs are formatted only for the page, because they are used for every message.
@@ -118,8 +119,9 @@ impl Peers {
         self.0.lock().refusal.clone().filter(|(at, _)| at.elapsed() <= age_max).map(|(_, reason)| reason)
     }
 
-    pub fn is_active(&self, remote: u64) -> bool {
-        self.0.lock().plain.get(&(Family::ActivePeers, LabelValue::Member(remote))).is_some_and(|count| *count > 0)
+    /// Whether raft has any connection to this peer.
+    pub fn is_connected(&self, remote: u64) -> bool {
+        self.0.lock().connected.contains(&remote)
     }
 
     /// Counts a promotion that this member refused as the leader.
@@ -231,6 +233,15 @@ impl Observer for PeerObserver {
         series.add(Family::ActivePeers, LabelValue::Member(remote), if active { 1 } else { -1 });
         if !active {
             series.add(Family::Disconnected, LabelValue::Member(remote), 1);
+        }
+    }
+
+    fn connected(&self, remote: u64, is_connected: bool) {
+        let connected = &mut self.0.lock().connected;
+        if is_connected {
+            connected.insert(remote);
+        } else {
+            connected.remove(&remote);
         }
     }
 
