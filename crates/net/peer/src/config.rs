@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use state::Version;
 
-use crate::wire::PeerUrl;
-
 /// The identity of this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
@@ -48,11 +46,6 @@ impl Dialing {
     pub fn new(election_timeout: Duration) -> Dialing {
         let timeout = Duration::from_secs(1) + election_timeout;
         Dialing { timeout, read_timeout: IO_TIMEOUT, write_timeout: IO_TIMEOUT, local_address: None, connector: None }
-    }
-
-    /// The longest time until a connection to this URL is open.
-    pub(crate) fn connect_time_max(&self, url: &PeerUrl) -> Duration {
-        self.timeout + if url.tls { HANDSHAKE_TIMEOUT } else { Duration::ZERO }
     }
 }
 

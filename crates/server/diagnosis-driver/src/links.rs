@@ -7,6 +7,7 @@ use nonpoison::Mutex;
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, Unanswered, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
+use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{Attempt, LinkFacts, MemberFacts};
 use std::collections::BTreeMap;
@@ -79,7 +80,8 @@ impl Doctor {
         let failed = |error: String| LinkFacts { to: member.id, error, ..LinkFacts::default() };
         let url = match self.find(member).await {
             Ok(url) => url,
-            Err(error @ Unanswered::Request(RequestError::Unreachable { cause, .. })) => {
+            Err(Unanswered::Request(error @ (RequestError::Unreachable { .. } | RequestError::TimedOut { .. }))) => {
+                let cause = if let RequestError::Unreachable { cause, .. } = error { cause } else { Cause::Unknown };
                 let has_old_connection = self.member.metrics().peers.is_connected(member.id);
                 return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
             }

@@ -62,7 +62,7 @@ async fn post(peer: &Peer, body: Bytes) -> Result<(), PostError> {
     let response = peer
         .shared
         .http_client
-        .request_once(&url, request, RESPONSE_BYTES_MAX, config.dialing.connect_time_max(&url) + RESPONSE_TIMEOUT)
+        .request_once(&url, request, RESPONSE_BYTES_MAX, config.dialing.timeout + RESPONSE_TIMEOUT)
         .await;
     let outcome = match response {
         Ok(response) => check_response(peer, &response),

@@ -166,8 +166,11 @@ async fn post(peer: &Peer, snapshot_message: Bytes, database: Box<dyn SnapshotSo
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     let (body, all_sent) = SnapshotBody::read(snapshot_message, database);
     let body = body.boxed_unsync();
-    let request =
-        peer.shared.http_client.request_streaming(&url, Method::POST, "/raft/snapshot", headers, body, WRITE_TIMEOUT);
+    let client = &peer.shared.http_client;
+    let request = async {
+        let connection = client.connect(&url, WRITE_TIMEOUT).await?;
+        client.request_streaming(connection, &url, Method::POST, "/raft/snapshot", headers, body).await
+    };
     // While the body is being sent, the connection's write timeout applies.
     let timed_out = async {
         // An error means that the body was dropped, so it is complete too.

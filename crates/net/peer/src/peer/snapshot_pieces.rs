@@ -79,9 +79,7 @@ impl<'a> Transfer<'a> {
         let (path, headers) =
             (format!("{PATH_PREFIX}{}/{step}", self.name), headers::sender_headers(&shared.config.identity));
         let timeout = match step {
-            Step::Begin | Step::Cancel => {
-                shared.config.dialing.connect_time_max(&url) + shared.config.dialing.read_timeout
-            }
+            Step::Begin | Step::Cancel => shared.config.dialing.timeout + shared.config.dialing.read_timeout,
             Step::Piece(_) => WRITE_TIMEOUT,
             Step::End => self.end_timeout,
         };

@@ -136,10 +136,13 @@ async fn dial(peer: &Peer, kind: StreamKind) -> Result<Incoming, StreamError> {
     headers.insert(headers::SHORTCUTS, 1.into());
     let body = Empty::new().map_err(|never| match never {}).boxed_unsync();
     let Dialing { read_timeout, write_timeout, .. } = config.dialing;
-    let timeout = config.dialing.connect_time_max(&url) + read_timeout;
-    let request = peer.shared.http_client.request_streaming(&url, Method::GET, &path, headers, body, write_timeout);
-    let response = tokio::time::timeout(timeout, request).await;
-    let outcome = match response.unwrap_or(Err(HttpError::TimedOut(timeout))) {
+    let client = &peer.shared.http_client;
+    let response = async {
+        let connection = client.connect(&url, write_timeout).await?;
+        let request = client.request_streaming(connection, &url, Method::GET, &path, headers, body);
+        timeout(read_timeout, request).await.unwrap_or(Err(HttpError::TimedOut(read_timeout)))
+    };
+    let outcome = match response.await {
         Ok(response) => check_response(peer, response).await,
         Err(error) => Err(error.into()),
     };

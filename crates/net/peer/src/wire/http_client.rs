@@ -71,6 +71,11 @@ impl HttpError {
     }
 }
 
+/// Whether the connection was closed before the request was sent, or before the head of a response was complete.
+fn has_no_response(error: &hyper::Error) -> bool {
+    error.is_canceled() || error.is_incomplete_message()
+}
+
 fn io_error_of(error: &hyper::Error) -> Option<&io::Error> {
     // A failure before the request was written is wrapped once more.
     std::iter::successors(error.source(), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref())
@@ -110,8 +115,7 @@ impl HttpClient {
         max: usize,
         timeout: Duration,
     ) -> Result<Response<Bytes>, HttpError> {
-        let may_repeat = |error: &hyper::Error| error.is_canceled() || error.is_incomplete_message();
-        let response = self.request_without_timeout(url, request, max, may_repeat);
+        let response = self.request_without_timeout(url, request, max, has_no_response);
         tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))?
     }
 
@@ -134,29 +138,7 @@ impl HttpClient {
         max: usize,
         may_repeat: fn(&hyper::Error) -> bool,
     ) -> Result<Response<Bytes>, HttpError> {
-        let mut demand = self.demand;
-        loop {
-            let asked_at = Instant::now();
-            let loan = self.pool.borrow(url, demand).await?;
-            let is_fresh = loan.began >= asked_at && matches!(loan.connection, Some(Connection::New(_)));
-            match self.request_on(url, loan, request.clone(), max).await {
-                // The other end closed the idle connection at that moment, and maybe all others too.
-                Err(HttpError::Http(error)) if !is_fresh && (error.is_closed() || may_repeat(&error)) => {
-                    demand.opened_since = Some(Instant::now());
-                }
-                outcome => return outcome,
-            }
-        }
-    }
-
-    async fn request_on(
-        &self,
-        url: &PeerUrl,
-        mut loan: Loan,
-        request: HttpRequest,
-        max: usize,
-    ) -> Result<Response<Bytes>, HttpError> {
-        let (sender, response) = self.send(url, &mut loan, request).await?;
+        let (mut loan, sender, response) = self.send_pooled(url, request, may_repeat).await?;
         let (head, body) = response.into_parts();
         let body = read_body(body, max).await?;
         loan.connection = Some(Connection::Used(sender));
@@ -165,8 +147,31 @@ impl HttpClient {
 
     /// Sends a request whose response may have any size. Its connection is not used again.
     pub async fn request_large(&self, url: &PeerUrl, request: HttpRequest) -> Result<Response<Incoming>, HttpError> {
-        let mut loan = self.pool.borrow(url, self.demand).await?;
-        Ok(self.send(url, &mut loan, request).await?.1)
+        let (_, _, response) = self.send_pooled(url, request, has_no_response).await?;
+        Ok(response)
+    }
+
+    /// Sends the request again if the other end has closed a connection of the pool at that moment.
+    async fn send_pooled(
+        &self,
+        url: &PeerUrl,
+        request: HttpRequest,
+        may_repeat: fn(&hyper::Error) -> bool,
+    ) -> Result<(Loan, SendRequest<RequestBody>, Response<Incoming>), HttpError> {
+        let mut demand = self.demand;
+        loop {
+            let asked_at = Instant::now();
+            let mut loan = self.pool.borrow(url, demand).await?;
+            let is_fresh = loan.began >= asked_at && matches!(loan.connection, Some(Connection::New(_)));
+            match self.send(url, &mut loan, request.clone()).await {
+                Ok((sender, response)) => return Ok((loan, sender, response)),
+                // All other old connections may be closed too.
+                Err(HttpError::Http(error)) if !is_fresh && (error.is_closed() || may_repeat(&error)) => {
+                    demand.opened_since = Some(Instant::now());
+                }
+                Err(error) => return Err(error),
+            }
+        }
     }
 
     /// Takes the connection out of the loan, so that it is closed if the caller gives up.
@@ -187,25 +192,29 @@ impl HttpClient {
             }
             Connection::New(stream) => {
                 let outcome = self.send_first(stream, request).await;
-                loan.record_first_request(outcome.is_ok());
+                loan.record_first_response(outcome.as_ref().ok().map(|(_, response)| response.headers()));
                 Ok(outcome?)
             }
         }
     }
 
+    /// Opens a connection for [`Self::request_streaming`], outside the pool.
+    pub async fn connect(&self, url: &PeerUrl, write_timeout: Duration) -> Result<TimeoutStream, HttpError> {
+        Ok(self.pool.open_own(url, write_timeout).await?)
+    }
+
     /// Sends a request on a connection of its own. The bodies of the request and the response may be endless.
     pub async fn request_streaming(
         &self,
+        connection: TimeoutStream,
         url: &PeerUrl,
         method: Method,
         path: &str,
         headers: HeaderMap,
         body: RequestBody,
-        write_timeout: Duration,
     ) -> Result<Response<Incoming>, HttpError> {
-        let request = build_request(url, method, path, headers, body)?;
-        let stream = self.pool.open_own(url, write_timeout).await?;
-        Ok(self.send_first(stream, request).await?.1)
+        let (_, response) = self.send_first(connection, build_request(url, method, path, headers, body)?).await?;
+        Ok(response)
     }
 
     /// Begins HTTP on a connection. It is closed when the sender and the response were dropped.

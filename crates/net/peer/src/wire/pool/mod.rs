@@ -10,6 +10,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use http::HeaderMap;
+use http::header::CONNECTION;
 use hyper::client::conn::http1::SendRequest;
 use netio::TimeoutStream;
 use nonpoison::Mutex;
@@ -114,8 +116,21 @@ impl Pool {
             opening.retain(|other| other.has_changed().is_ok());
             opening.push(ended);
         }
-        let plain = connection::dial(url, &self.context.dialing, write_timeout).await?;
-        connection::secure(plain, url, &self.context.dialing, write_timeout).await
+        let dialing = &self.context.dialing;
+        let open = || async move {
+            let plain = connection::dial(url, dialing, write_timeout).await?;
+            connection::secure(plain, url, dialing, write_timeout).await
+        };
+        // etcd gives up a silent handshake at this time. One that is only slow may still win here.
+        let second = async {
+            tokio::time::sleep(dialing.read_timeout).await;
+            open().await
+        };
+        tokio::select! {
+            biased;
+            outcome = open() => outcome,
+            Ok(stream) = second => Ok(stream),
+        }
     }
 
     fn address(&self, url: &PeerUrl) -> Arc<Address> {
@@ -195,13 +210,9 @@ impl Dial {
 
     fn fail(&mut self, error: &DialError) {
         let Some(id) = self.id.take() else { return };
-        let waiters = self.address.change(|state, now| {
-            // Without a handshake, an attempt costs next to nothing.
-            if matches!(error, DialError::Handshake(_)) {
-                state.back_off(now);
-            }
-            state.dial_failed(id, now)
-        });
+        // Without a handshake, an attempt costs next to nothing, and needs no backoff.
+        let is_handshake = matches!(error, DialError::Handshake(_));
+        let waiters = self.address.change(|state, now| state.dial_failed(id, is_handshake, now));
         // A request may just have given up.
         waiters.into_iter().for_each(|waiter| drop(waiter.send(Err(error.clone()))));
     }
@@ -216,14 +227,14 @@ impl Drop for Dial {
 }
 
 impl Loan {
-    /// Records whether the first request on a connection got a response. With TLS 1.3, only that shows whether the other end
-    /// has accepted the handshake.
-    pub fn record_first_request(&self, is_answered: bool) {
+    /// Records the response to the first request on a connection. With TLS 1.3, only a response shows that the other end has
+    /// accepted the handshake.
+    pub fn record_first_response(&self, response: Option<&HeaderMap>) {
         let mut state = self.address.state.lock();
-        if is_answered {
-            state.end_backoff();
-        } else if self.address.url.tls {
-            state.back_off(Instant::now());
+        match response {
+            Some(headers) => state.connection_works(headers.get(CONNECTION).is_none_or(|value| value != "close")),
+            None if self.address.url.tls => state.back_off(self.began, Instant::now()),
+            None => {}
         }
     }
 }

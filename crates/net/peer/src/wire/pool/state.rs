@@ -14,6 +14,8 @@ use crate::config::{DIAL_BACKOFF_MAX, DIAL_BACKOFF_MIN};
 pub(crate) const CONNECTIONS_MAX: usize = 112;
 /// The most connections that are being opened for a queue of requests.
 const DIALS_MAX: usize = 4;
+/// After this time, an attempt to connect may be stuck, and another may begin beside it.
+const STALL_TIME: Duration = Duration::from_secs(3);
 /// How long requests wait for a busy connection before another is opened.
 const PATIENCE: Duration = Duration::from_millis(10);
 /// Shorter than the 5 s after which the other end closes an idle connection, and longer than the 4 s between probes.
@@ -89,6 +91,8 @@ pub(super) struct State<C, W> {
     dials_planned: u64,
     /// When the last handshake has failed, and the pause after it.
     backoff: Option<(Instant, Duration)>,
+    /// False behind a proxy that closes each connection after its response. Waiting for one is useless then.
+    can_share: bool,
 }
 
 impl<C: Closable, W: Closable> State<C, W> {
@@ -101,6 +105,7 @@ impl<C: Closable, W: Closable> State<C, W> {
             dials: BTreeMap::new(),
             dials_planned: 0,
             backoff: None,
+            can_share: true,
         }
     }
 
@@ -119,7 +124,7 @@ impl<C: Closable, W: Closable> State<C, W> {
     pub fn begin_dial(&mut self, id: DialId, now: Instant) -> bool {
         self.dials.remove(&id);
         self.waiting.retain(|(_, request)| !request.is_closed());
-        let is_needed = if id.is_for_renewal { self.renewals_lack_dial() } else { self.others_lack_dial() };
+        let is_needed = if id.is_for_renewal { self.renewals_lack_dial() } else { self.others_lack_dial(now) };
         if is_needed {
             self.dials.insert(id, Some(now));
         }
@@ -129,32 +134,46 @@ impl<C: Closable, W: Closable> State<C, W> {
     /// Adds the connection of a successful attempt.
     pub fn dial_succeeded(&mut self, id: DialId, connection: C, now: Instant) {
         let began = self.dials.remove(&id).flatten().unwrap_or(now);
-        // An idle connection was too old for the requests, or is not needed. So checks that demand new ones don't add up.
-        if !self.idle.is_empty() {
-            self.idle.remove(0);
-        }
         self.idle.push((Open { connection, began }, now));
     }
 
-    /// Returns the requests that fail with this attempt.
-    pub fn dial_failed(&mut self, id: DialId, now: Instant) -> Vec<W> {
+    /// Returns the requests that fail with this attempt. Those that another attempt can still serve go on waiting.
+    pub fn dial_failed(&mut self, id: DialId, is_handshake: bool, now: Instant) -> Vec<W> {
         let began = self.dials.remove(&id).flatten().unwrap_or(now);
-        let (failed, others): (VecDeque<_>, _) = self.waiting.drain(..).partition(|(demand, _)| demand.accepts(began));
-        self.waiting = others;
+        if is_handshake {
+            self.back_off(began, now);
+        }
+        let of_its_kind = self.dials.iter().filter(|(other, _)| other.is_for_renewal == id.is_for_renewal);
+        let others: Vec<Instant> = of_its_kind.filter_map(|(_, began)| *began).collect();
+        // Each renewal has an attempt of its own, and the other requests share theirs.
+        let mut lacking = if id.is_for_renewal { usize::from(self.renewals_lack_dial()) } else { usize::MAX };
+        let (failed, waiting): (VecDeque<_>, _) = self.waiting.drain(..).partition(|(demand, _)| {
+            let has_other = !id.is_for_renewal && others.iter().any(|other| demand.accepts(*other));
+            let fails = lacking > 0 && demand.is_renewal() == id.is_for_renewal && demand.accepts(began) && !has_other;
+            lacking -= usize::from(fails);
+            fails
+        });
+        self.waiting = waiting;
         failed.into_iter().map(|(_, request)| request).collect()
     }
 
-    /// Delays the next attempts, the longer the more handshakes have failed in a row.
-    pub fn back_off(&mut self, now: Instant) {
-        let pause = self.backoff.map_or(DIAL_BACKOFF_MIN, |(_, pause)| (pause * 3 / 2).min(DIAL_BACKOFF_MAX));
+    /// Delays the next attempts, the longer the more handshakes have failed one after the other.
+    pub fn back_off(&mut self, began: Instant, now: Instant) {
+        let pause = match self.backoff {
+            None => DIAL_BACKOFF_MIN,
+            Some((failed_at, _)) if began < failed_at => return,
+            Some((_, pause)) => (pause * 3 / 2).min(DIAL_BACKOFF_MAX),
+        };
         self.backoff = Some((now, pause));
     }
 
-    pub fn end_backoff(&mut self) {
+    /// Records that the first request on a connection got a response.
+    pub fn connection_works(&mut self, stays_open: bool) {
         self.backoff = None;
+        self.can_share = stays_open;
     }
 
-    /// Whether forgetting this address would lose nothing.
+    /// Whether all idle connections have expired. Requests, loans and attempts to connect may still exist.
     pub fn is_unused(&self, now: Instant) -> bool {
         self.idle.iter().all(|(_, since)| now >= *since + IDLE_TIMEOUT)
     }
@@ -184,7 +203,7 @@ impl<C: Closable, W: Closable> State<C, W> {
 
     fn plan_dial(&mut self, now: Instant) -> Option<Action<C, W>> {
         let is_for_renewal = self.renewals_lack_dial();
-        if !is_for_renewal && !self.others_lack_dial() {
+        if !is_for_renewal && !self.others_lack_dial(now) {
             return None;
         }
         let id = DialId { number: self.dials_planned, is_for_renewal };
@@ -199,14 +218,16 @@ impl<C: Closable, W: Closable> State<C, W> {
         waiting > self.dials.keys().filter(|id| id.is_for_renewal).count()
     }
 
-    fn others_lack_dial(&self) -> bool {
+    fn others_lack_dial(&self, now: Instant) -> bool {
         let dials = || self.dials.iter().filter(|(id, _)| !id.is_for_renewal).map(|(_, began)| *began);
         let mut waiting = self.waiting.iter().map(|(demand, _)| demand).filter(|demand| !demand.is_renewal());
-        // One connection must have worked before several are tried.
-        let dials_wanted = waiting.clone().count().min(self.lent().clamp(1, DIALS_MAX));
+        let (all, requests) = (dials().count(), waiting.clone().count());
+        let recent = dials().filter(|began| began.is_none_or(|began| now < began + STALL_TIME)).count();
+        // One connection must have worked before several are tried at once.
+        let is_within_limit = !self.can_share || (recent < self.lent().max(1) && all < DIALS_MAX);
         let has_no_dial = |demand: &Demand| !dials().any(|began| began.is_none_or(|began| demand.accepts(began)));
-        let count = dials().count();
-        self.lent_to_others + count < CONNECTIONS_MAX && (count < dials_wanted || waiting.any(has_no_dial))
+        let is_needed = (recent < requests && is_within_limit) || waiting.any(has_no_dial);
+        is_needed && self.lent_to_others + all < CONNECTIONS_MAX
     }
 
     fn lent(&self) -> usize {

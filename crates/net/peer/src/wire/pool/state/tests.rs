@@ -67,13 +67,12 @@ fn run(peer: Peer, requests: &[Request]) -> Outcome {
                 }
             }
             Event::End(id) if ms < peer.refuses_until_ms => {
-                state.back_off(now);
-                for number in state.dial_failed(id, now) {
+                for number in state.dial_failed(id, true, now) {
                     assert!(outcome.waits.insert(number, (ms - requests[number].at_ms, false)).is_none());
                 }
             }
             Event::End(id) => {
-                state.end_backoff();
+                state.connection_works(true);
                 state.dial_succeeded(id, 0, now);
             }
             Event::Release(demand, open) => state.release(demand, Some(open), now),
@@ -132,6 +131,26 @@ fn a_check_overtakes_the_calls_of_clients() {
 fn failing_handshakes_become_rare() {
     let outcome = run(Peer { dial_ms: 3, refuses_until_ms: u64::MAX }, &requests(600, 100, Priority::Normal, 1));
     assert!(outcome.dials <= 70, "{} in a minute", outcome.dials);
+}
+
+#[test]
+fn renewals_that_overlap_keep_their_connections() {
+    let pairs = [requests(10, 1000, Priority::Renewal, 1), requests(10, 1000, Priority::Renewal, 1)].concat();
+    assert!(run(working(3), &pairs).dials <= 2);
+}
+
+#[test]
+fn a_stuck_handshake_keeps_no_later_request_waiting() {
+    let (start, mut state) = (Instant::now(), State::<usize, usize>::new());
+    let mut request_at = |now: Instant| {
+        state.enqueue(Demand::default(), 0);
+        let [Action::Dial(id, _)] = state.actions(now)[..] else { return None };
+        state.begin_dial(id, now).then_some(id)
+    };
+    let stuck = request_at(start).unwrap();
+    assert_eq!(request_at(start + STALL_TIME / 2), None);
+    assert!(request_at(start + STALL_TIME).is_some());
+    assert!(state.dial_failed(stuck, true, start + 2 * STALL_TIME).is_empty(), "the other attempt may succeed");
 }
 
 fn any_request() -> impl Strategy<Value = Request> {
