@@ -17,8 +17,9 @@ use crate::discovery::support::KillOnDrop;
 /// How long a cluster may take to form, on a busy machine.
 const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The example of the documentation: dnsmasq, a resolv.conf with an invalid suffix and an unreachable second server,
-/// and three members. Runs in its own namespaces, where it can use these files and port 53.
+/// Discovery by DNS with dnsmasq, a resolv.conf with an invalid suffix and an unreachable second server, and three members. It
+/// runs in its own namespaces, where it can use these files and port 53. The arguments are the scratch directory, our server,
+/// the second member's server, this test's binary, etcdctl and the certificate of a CA.
 const WALK_THROUGH: &str = r#"
 set -e
 cd "$1"

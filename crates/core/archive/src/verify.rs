@@ -13,7 +13,7 @@ use crate::replay::{Progress, Replay, Target, Workspace};
 /// The result for one snapshot and the pieces up to the next.
 #[derive(Debug)]
 pub struct Verified {
-    /// 0 for the descriptor.
+    /// The snapshot's number, or 0 if the result is about the archive's descriptor.
     pub number: u64,
     /// The first and the last state that were restored.
     pub restored: Option<(Position, Position)>,
@@ -103,7 +103,7 @@ impl Archive {
             return Err(Error::Diverged(format!("the pieces before {name} lead to another state than it has")));
         }
         let last = next.map_or(self.last_number(), |next| next.number);
-        // What a restore warns of is a result here.
+        // The warnings are dropped, because the result of the verification names each problem.
         let mut steps = |step: Progress| {
             if !matches!(step, Progress::Warning(_)) {
                 progress(step);

@@ -103,8 +103,8 @@ impl BucketStore {
         }
     }
 
-    /// Tests that the service honours the condition. Some S3-compatible services ignore it and overwrite, so a former
-    /// writer would damage the archive there.
+    /// Checks that the service refuses to create an object that exists. Some S3-compatible services overwrite it, so a
+    /// former writer would damage the archive there.
     fn probe(&self) -> Result<(), StoreError> {
         // the first attempt may be the one that creates the object
         for _ in 0..2 {
@@ -179,6 +179,8 @@ impl Objects {
         Ok(content.into())
     }
 
+    /// Relies on an ordered list. The directory buckets of S3 have none, but they give permissions only for a whole bucket,
+    /// so they never refuse a read and allow the list.
     async fn appears_in_list(self, name: String) -> Result<bool, RequestError> {
         let (path, before) = (self.path(&name), self.path(&name[..name.len() - 1]));
         let mut objects = self.client.list_with_offset(Some(&self.prefix), &before);

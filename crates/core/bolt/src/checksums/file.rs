@@ -120,8 +120,8 @@ impl ChecksumFile {
         end.append(seal, &body).map_or_else(|error| self.give_up(&error), |()| seal)
     }
 
-    /// Stops writing the file after a failure. Pages are still checked, but the next start has to recompute the
-    /// checksums.
+    /// Pauses the writing for [`PAUSE_COMMITS`] commits, after which the file is written anew. Pages are still checked. A
+    /// start before that has to recompute the checksums.
     fn give_up(&mut self, error: &io::Error) -> u32 {
         tracing::warn!(path = %self.path.display(), %error, "failed to save the checksums of the database");
         self.end = None;
@@ -129,7 +129,7 @@ impl ChecksumFile {
         0
     }
 
-    /// The end of the file, if it still has its name.
+    /// Where to append. `None` if the file must be written anew, also because its path no longer exists.
     pub fn end(&self) -> Option<FileEnd> {
         self.end.clone().filter(|_| self.disk.exists(&self.path).unwrap_or(true))
     }

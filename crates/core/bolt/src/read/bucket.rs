@@ -117,7 +117,7 @@ impl Bucket {
         if top.is_leaf() {
             return Ok((None, top.clone()));
         }
-        // All readers would contend for the reference count of the root.
+        // The root is borrowed, because clones would make all readers contend for its reference count.
         let mut parent = Cow::Borrowed(top);
         for depth in 0..DEPTH_MAX - 1 {
             let i = parent.child_for(key);

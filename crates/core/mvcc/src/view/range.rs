@@ -22,7 +22,8 @@ use crate::view::sort_by_value::HeldRecords;
 use crate::view::{View, sort};
 
 /// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. A sorted range holds the
-/// index entry of each key up to the limit. Values are only held in [`RangeQuery::sort_memory_bytes`].
+/// index entry of each key up to the limit. A sort by value keeps values only within the budget
+/// [`RangeQuery::sort_memory_bytes`].
 pub struct Range<I: Borrow<Image>> {
     image: I,
     /// The main revision that the range reads.
@@ -289,7 +290,8 @@ impl<I: Borrow<Image>> Range<I> {
         Ok(record::encode(&kv.key, b"", kv.lease, kv.create_revision, kv.mod_revision, kv.version).0)
     }
 
-    /// Appends the remaining keys as fields of a response. For small ranges, since it reads them in their own order.
+    /// Appends the remaining keys as fields of a response. Use it only for small ranges, because it reads the records in
+    /// the order of the result, and not in that of the file.
     pub fn append_fields(&mut self, out: &mut Vec<u8>) -> Result<()> {
         while let Some(item) = self.next_item()? {
             put_field(out, self.tag, &item.record);

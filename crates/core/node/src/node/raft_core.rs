@@ -57,8 +57,9 @@ pub(super) struct RaftCore {
     raft: RawNode<MemoryStorage>,
     /// The active configuration.
     conf_state: ConfState,
-    /// The last hard state that was returned, and the last reported role, term and leader.
+    /// The hard state that `ready` has last returned.
     hard_state: HardState,
+    /// The role, term and leader that `ready` has last reported.
     reported: (Role, u64, u64),
     /// Raft's acknowledgements for returned entries, by last index. Stepped after these entries are applied.
     applying: VecDeque<(u64, Vec<Message>)>,
@@ -88,7 +89,7 @@ impl RaftCore {
         let raft_config = raft::Config {
             id,
             election_ticks: config.election_ticks().max(2),
-            // Long enough for a second attempt of the others.
+            // An arbiter delays its campaign, so that the other voters can try twice first.
             campaign_delay_ticks: if config.autopilot.is_arbiter() { 3 * config.election_ticks() } else { 0 },
             heartbeat_ticks: 1,
             applied,
@@ -423,7 +424,8 @@ impl RaftCore {
         self.raft.storage().data_bytes()
     }
 
-    /// If the log has more than `bytes_max` bytes, drops old entries that all members have. Only a leader knows them.
+    /// If the log has more than `bytes_max` bytes, drops old entries that all members have. Only the leader knows which
+    /// these are, so this does nothing on a follower.
     pub fn compact_replicated(&mut self, bytes_max: usize) {
         if self.raft.storage().data_bytes() > bytes_max {
             self.shrink(bytes_max, self.matched().into_values().min().unwrap_or(0));

@@ -69,6 +69,8 @@ fn ask(zones: &Zones, request: &Message, transport: Transport, seed: u64) -> (Me
     (Message::from_vec(&bytes).unwrap(), bytes.len())
 }
 
+/// An expectation has the response code, the sorted answers, the types of the authority records and, after `+`, the additional
+/// records.
 #[test]
 fn names_have_their_answers() {
     use RecordType::*;
@@ -153,7 +155,7 @@ fn names_have_their_answers() {
 fn options_of_edns_are_ignored() {
     let (zones, plain) = (zones(), request("v2.web.service.q.", RecordType::A, Some(512)).to_vec().unwrap());
     let respond = |bytes: &[u8]| zones.respond(bytes, NEAR, &mut SmallRng::seed_from_u64(1));
-    // A client subnet of family 0, and then the same with a wrong length.
+    // Appends the option Client Subnet with the address family 0. It has 8 bytes, so any other `length` is malformed.
     let with = |length: u8| [&plain[..plain.len() - 1], &[length, 0, 8, 0, 4, 0, 0, 0, 0]].concat();
     assert_eq!(respond(&with(8)), respond(&plain));
     assert_eq!(

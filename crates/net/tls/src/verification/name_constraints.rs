@@ -23,11 +23,11 @@ impl NameConstraints {
         for name in &names.emails {
             let (_, domain) =
                 name.rsplit_once('@').ok_or_else(|| not_permitted("cannot parse", "email address", name))?;
-            let of = |mailbox: &String| match mailbox.contains('@') {
+            let matches_constraint = |mailbox: &String| match mailbox.contains('@') {
                 true => same_mailbox(mailbox, name),
                 false => in_domain(mailbox, domain),
             };
-            self.check_name("email address", name, |t| &t.emails, of)?;
+            self.check_name("email address", name, |t| &t.emails, matches_constraint)?;
         }
         for name in &names.dns {
             self.check_name("DNS name", name, |t| &t.dns, |base| in_domain(base, name))?;
@@ -58,13 +58,13 @@ impl NameConstraints {
         &self,
         kind: &str,
         name: &str,
-        of: impl Fn(&Subtrees) -> &Vec<T>,
+        constraints_in: impl Fn(&Subtrees) -> &Vec<T>,
         matches: impl Fn(&T) -> bool,
     ) -> Result<(), CertError> {
-        if of(&self.excluded).iter().any(&matches) {
+        if constraints_in(&self.excluded).iter().any(&matches) {
             return Err(not_permitted("is excluded by a constraint", kind, name));
         }
-        if !of(&self.permitted).is_empty() && !of(&self.permitted).iter().any(&matches) {
+        if !constraints_in(&self.permitted).is_empty() && !constraints_in(&self.permitted).iter().any(&matches) {
             return Err(not_permitted("is not permitted by any constraint", kind, name));
         }
         Ok(())
@@ -93,7 +93,9 @@ fn in_domain(base: &str, name: &str) -> bool {
 /// Compares mailboxes. The domain is case-insensitive, the local part is not.
 fn same_mailbox(one: &str, other: &str) -> bool {
     match (one.rsplit_once('@'), other.rsplit_once('@')) {
-        (Some((a, at)), Some((b, there))) => a == b && at.eq_ignore_ascii_case(there),
+        (Some((local, domain)), Some((other_local, other_domain))) => {
+            local == other_local && domain.eq_ignore_ascii_case(other_domain)
+        }
         _ => false,
     }
 }

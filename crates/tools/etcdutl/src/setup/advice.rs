@@ -230,7 +230,7 @@ fn applications(directory: &Directory, task: &str) -> String {
     if paths.is_empty() { paths } else { format!("\n{task}:\n{paths}") }
 }
 
-/// For commands that replace certificates only if they must.
+/// Lists the directories in which this command has replaced certificates. The text is empty if there are none.
 fn reissued(directory: &Directory) -> String {
     let members = directory.members.iter().map(|member| &member.path);
     let all = members.chain(directory.users.iter().map(|(_, path)| path));

@@ -20,14 +20,13 @@ fn events_are_shared_between_watchers() {
     fixture.apply(&[put("a", "1")]);
     fixture.publish();
     fixture.feed();
-    let mut bytes = [s, t].map(|stream| {
+    let bytes = [s, t].map(|stream| {
         assert_eq!(fixture.hub.next_response(stream).unwrap().kind(), ResponseKind::Created);
         let output = fixture.hub.next_response(stream).unwrap();
         let Some(Events::Held(held)) = output.events else { panic!("it is small") };
         held.encoded.parts()[0].clone()
     });
     assert_eq!(bytes[0].as_ptr(), bytes[1].as_ptr());
-    bytes[1] = bytes[1].slice(1..);
 }
 
 #[test]
@@ -288,13 +287,13 @@ fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
     assert_eq!(["k", "p/1", "p0", "kk"].map(|key| write(&mut fixture, key)), [1, 1, 0, 0]);
     fixture.compact(6).unwrap();
     fixture.drain(stream);
-    // Neither a progress request nor a loss takes the quiet revisions for missing ones.
+    // Revisions without events for this hub don't count as missed, neither after `reset` nor for a progress request.
     fixture.hub.reset(&fixture.view());
     assert!(!fixture.hub.needs_sync());
     assert_eq!(write(&mut fixture, "other"), 0);
     fixture.hub.request_progress(stream, 7);
     assert_eq!(fixture.drain(stream)[0].header.unwrap().revision, 7);
-    // This revision is published, but not routed yet.
+    // The hub has not heard of revision 8 yet, so the progress response waits.
     fixture.apply(&[put("other", "v")]);
     fixture.hub.request_progress(stream, 8);
     assert_eq!(fixture.drain(stream), []);

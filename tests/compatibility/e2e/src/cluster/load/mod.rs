@@ -91,7 +91,7 @@ impl Shared {
         self.silent.store(true, Ordering::Relaxed);
     }
 
-    pub fn is_silent(&self) -> bool {
+    pub fn clients_have_ended(&self) -> bool {
         self.silent.load(Ordering::Relaxed)
     }
 

@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// How long a member may take to create a watch before another one is tried.
-const CREATE: Duration = Duration::from_secs(2);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long watchers may take at the end to receive all events.
-const LAST: Duration = Duration::from_mins(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The options of a watcher.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ pub struct WatchOptions {
 
 /// One watcher and the events that it received.
 struct LoadWatcher {
-    kind: WatchOptions,
+    options: WatchOptions,
     shared: Shared,
     random: StdRng,
     /// The first revision that it has not received yet.
@@ -47,19 +47,19 @@ struct LoadWatcher {
 }
 
 /// Watches until the load has stopped and all events have arrived.
-pub async fn watch(members: Vec<MemberClient>, shared: Shared, kind: WatchOptions, seed: u64) {
+pub async fn watch(members: Vec<MemberClient>, shared: Shared, options: WatchOptions, seed: u64) {
     let random = StdRng::seed_from_u64(seed);
     let mut watcher =
-        LoadWatcher { kind, shared, random, next: FIRST, progress: 0, received: BTreeMap::new(), missed: false };
+        LoadWatcher { options, shared, random, next: FIRST, progress: 0, received: BTreeMap::new(), missed: false };
     let mut deadline = None;
     loop {
-        if watcher.shared.is_silent() {
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + LAST);
+        if watcher.shared.clients_have_ended() {
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + CATCH_UP_TIMEOUT);
             if watcher.is_done() {
                 break;
             }
             if Instant::now() > deadline {
-                let (name, next) = (&watcher.kind.name, watcher.next);
+                let (name, next) = (&watcher.options.name, watcher.next);
                 let text = format!("{name} does not receive revision {next} and later ones");
                 watcher.shared.history().violation(text);
                 break;
@@ -72,9 +72,9 @@ pub async fn watch(members: Vec<MemberClient>, shared: Shared, kind: WatchOption
         }
         watcher.shared.history().reconnects += 1;
     }
-    if let (Some(prefix), false) = (watcher.kind.prefix, watcher.missed) {
-        let LoadWatcher { kind, shared, next, received, .. } = watcher;
-        shared.history().prefix_events(PrefixEvents { watcher: kind.name, prefix, received, next });
+    if let (Some(prefix), false) = (watcher.options.prefix, watcher.missed) {
+        let LoadWatcher { options, shared, next, received, .. } = watcher;
+        shared.history().prefix_events(PrefixEvents { watcher: options.name, prefix, received, next });
     }
 }
 
@@ -82,7 +82,7 @@ impl LoadWatcher {
     /// Whether the watcher has received all acknowledged changes.
     fn is_done(&self) -> bool {
         let highest = self.shared.history().highest();
-        match self.kind.prefix {
+        match self.options.prefix {
             None => self.next > highest,
             Some(_) => self.progress >= highest || self.next > highest,
         }
@@ -91,9 +91,9 @@ impl LoadWatcher {
     /// Watches through one member for a while.
     async fn stay(&mut self, member: &MemberClient) -> Result<(), crate::BoxError> {
         let (requests, outbound) = mpsc::channel(4);
-        let (key, range_end) = match self.kind.prefix {
+        let (key, range_end) = match self.options.prefix {
             None => ("\0".to_owned(), "\0".to_owned()),
-            // Prefixes end with a slash, and `0` is the character after it.
+            // A prefix has one slash, at its end, and `0` is the character after the slash.
             Some(prefix) => (prefix.to_owned(), prefix.replace('/', "0")),
         };
         let create = WatchCreateRequest {
@@ -105,17 +105,17 @@ impl LoadWatcher {
         requests.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }).await?;
         member.greet().await?;
         let mut watch = member.watch();
-        let opened = tokio::time::timeout(CREATE, watch.watch(ReceiverStream::new(outbound))).await??;
+        let opened = tokio::time::timeout(CREATE_TIMEOUT, watch.watch(ReceiverStream::new(outbound))).await??;
         let mut answers = opened.into_inner();
-        let created = tokio::time::timeout(CREATE, answers.message()).await??;
+        let created = tokio::time::timeout(CREATE_TIMEOUT, answers.message()).await??;
         if !created.is_some_and(|answer| answer.created && !answer.canceled) {
             return Err("not created".into());
         }
         self.progress = 0;
-        let leaves = Instant::now() + Duration::from_millis(self.random.random_range(200..=self.kind.stays_ms));
-        let asks = self.kind.asks_progress || (self.kind.prefix.is_some() && self.shared.is_silent());
-        while Instant::now() < leaves && !(self.shared.is_silent() && self.is_done()) {
-            if asks && (self.shared.is_silent() || self.random.random_ratio(1, 20)) {
+        let leaves = Instant::now() + Duration::from_millis(self.random.random_range(200..=self.options.stays_ms));
+        let asks = self.options.asks_progress || (self.options.prefix.is_some() && self.shared.clients_have_ended());
+        while Instant::now() < leaves && !(self.shared.clients_have_ended() && self.is_done()) {
+            if asks && (self.shared.clients_have_ended() || self.random.random_ratio(1, 20)) {
                 let ask = RequestUnion::ProgressRequest(WatchProgressRequest {});
                 requests.send(WatchRequest { request_union: Some(ask) }).await?;
             }
@@ -133,7 +133,7 @@ impl LoadWatcher {
         if answer.canceled {
             let compacted = answer.compact_revision;
             if compacted > 0 && (compacted > self.shared.compacted() || compacted < self.next) {
-                let (name, next) = (&self.kind.name, self.next);
+                let (name, next) = (&self.options.name, self.next);
                 let text = format!("{name} cannot continue at {next}: compacted at {compacted}");
                 self.shared.history().violation(text);
             }
@@ -158,7 +158,7 @@ impl LoadWatcher {
 
     /// Records all changes of one revision.
     fn revision(&mut self, at: i64, changes: Vec<Change>) {
-        let (name, next) = (&self.kind.name, self.next);
+        let (name, next) = (&self.options.name, self.next);
         let mut history = self.shared.history();
         if at < next {
             history.violation(format!("{name} received revision {at} again or out of order instead of {next}"));
@@ -170,10 +170,10 @@ impl LoadWatcher {
                 self.progress
             ));
         }
-        if self.kind.prefix.is_none() && at != next {
+        if self.options.prefix.is_none() && at != next {
             history.violation(format!("{name} received revision {at} instead of {next}"));
         }
-        match self.kind.prefix {
+        match self.options.prefix {
             None => history.received(name, at, changes),
             Some(_) => drop(self.received.insert(at, changes)),
         }
