@@ -88,10 +88,11 @@ impl PeerClient {
         PeerClient { http_client, lease_routes: leases::Routes::default() }
     }
 
-    /// A clone that uses only connections which are opened from now on. An old connection keeps working even if a new one
+    /// A clone that uses only connections which are at most this old now. An old connection keeps working even if a new one
     /// would fail, for example after a certificate or a name has changed.
-    pub fn with_new_connections(&self) -> PeerClient {
-        PeerClient { http_client: self.http_client.with_new_connections(), lease_routes: self.lease_routes.clone() }
+    pub fn with_recent_connections(&self, age_max: Duration) -> PeerClient {
+        let http_client = self.http_client.with_connections_since(tokio::time::Instant::now() - age_max);
+        PeerClient { http_client, lease_routes: self.lease_routes.clone() }
     }
 
     fn with_priority(&self, priority: Priority) -> PeerClient {

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// Short, so that a check of readiness ends within the default timeout of `etcdctl` although a member is silent.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A member that accepts no new connections must not count as answering for long.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
 
 impl AutopilotDriver {
     /// Whether this member has just joined, and the voter that it replaces has not been removed yet. It must not report
@@ -47,7 +49,8 @@ impl AutopilotDriver {
     }
 
     async fn answers<'a>(&self, member: &'a Member) -> bool {
-        let probe = |url: &'a str| async move { Ok(self.peers.time(url, PROBE_TIMEOUT).await?) };
+        let peers = &self.peers.with_recent_connections(CONNECTION_AGE_MAX);
+        let probe = |url: &'a str| async move { Ok(peers.time(url, PROBE_TIMEOUT).await?) };
         peer::ask_member(member, probe).await.is_ok()
     }
 }

@@ -35,7 +35,7 @@ pub(crate) struct Connections {
 
 impl Connections {
     pub fn new(client: &PeerClient) -> Connections {
-        let current = Mutex::new((Instant::now(), client.with_new_connections()));
+        let current = Mutex::new((Instant::now(), client.with_recent_connections(Duration::ZERO)));
         Connections { current, transfers: Mutex::default() }
     }
 
@@ -51,7 +51,7 @@ impl Connections {
     fn client_not_older_than(&self, age_max: Duration) -> PeerClient {
         let mut current = self.current.lock();
         if current.0.elapsed() >= age_max {
-            *current = (Instant::now(), current.1.with_new_connections());
+            *current = (Instant::now(), current.1.with_recent_connections(Duration::ZERO));
         }
         current.1.clone()
     }

@@ -37,7 +37,7 @@ impl PeerClient {
         let silent = |_| HttpError::TimedOut(silence_max);
         let receive = async {
             let (headers, path) = (padding::request_headers(bytes), PATH.to_owned());
-            let client = self.http_client.with_new_connections();
+            let client = self.http_client.with_connections_since(tokio::time::Instant::now());
             let request =
                 client.request_large(&target, HttpRequest { method: Method::GET, path, headers, body: Bytes::new() });
             // The lookup and the handshake come first.

@@ -102,9 +102,9 @@ impl HttpClient {
         HttpClient { pool: self.pool.clone(), demand: Demand { priority, ..self.demand } }
     }
 
-    /// A clone that uses only connections which are opened from now on.
-    pub fn with_new_connections(&self) -> HttpClient {
-        HttpClient { pool: self.pool.clone(), demand: Demand { opened_since: Some(Instant::now()), ..self.demand } }
+    /// A clone that uses only connections which were opened since this time.
+    pub fn with_connections_since(&self, since: Instant) -> HttpClient {
+        HttpClient { pool: self.pool.clone(), demand: Demand { opened_since: Some(since), ..self.demand } }
     }
 
     /// Sends a request and reads the response of at most `max` bytes, all within `timeout`.

@@ -72,7 +72,7 @@ fn one_handshake_serves_all_requests_and_outlives_them() {
         gate.open_after_requests(&client).await;
         client.version(&gate.url, LONG).await.unwrap();
         assert_eq!(gate.connections.load(Relaxed), 1);
-        client.with_new_connections().version(&gate.url, LONG).await.unwrap();
+        client.with_recent_connections(Duration::ZERO).version(&gate.url, LONG).await.unwrap();
         assert_eq!(gate.connections.load(Relaxed), 2);
     });
 }
