@@ -13,6 +13,7 @@ static ALLOCATOR: profile::heap::ProfiledAllocator = profile::heap::ProfiledAllo
 fn main() -> ExitCode {
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     link_static::begin();
+    entropy::use_kernel();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     commands::main()
 }

@@ -10,6 +10,7 @@ fn main() -> ExitCode {
     os::signal::terminate_as_pid_1();
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     link_static::begin();
+    entropy::use_kernel();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     if let Err(refusal) = cli::secrets::check_process("ETCDUTL_") {
         return cli::report(Err(cli::exit::Exit::error(refusal)));

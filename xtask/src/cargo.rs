@@ -11,8 +11,8 @@ pub fn command() -> Command {
     command
 }
 
-/// Removes the variables that `cargo run` has set for this package. The build script of `ring` watches them, so with
-/// them Cargo would compile everything that uses TLS again.
+/// Removes the variables that `cargo run` has set for this package. If the build script of a library watches them,
+/// Cargo would otherwise compile it, and everything that uses it, again.
 pub fn forget_own_package(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))

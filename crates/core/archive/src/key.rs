@@ -1,9 +1,9 @@
 //! The key that encrypts an archive.
 
+use aws_lc_rs::{aead, hkdf, hmac};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
-use ring::{aead, hkdf, hmac};
 
 const KEY_BYTES: usize = 32;
 pub(crate) const ID_BYTES: usize = 8;

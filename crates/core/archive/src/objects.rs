@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use aws_lc_rs::aead::Aad;
 use bytes::{Buf, Bytes};
 use prost::Message;
-use ring::aead::Aad;
 
 use crate::error::{Error, Result};
 use crate::format::{self, Descriptor, Manifest, PieceHeader};

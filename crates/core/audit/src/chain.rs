@@ -2,7 +2,7 @@
 //! `,"hash"`, and P is the H of the line before, or zeros. So each line can be checked alone, and against its
 //! predecessor.
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 
 const SEQ: &[u8] = b"{\"seq\":";
 const PREV: &[u8] = b",\"prev\":\"";

@@ -6,11 +6,16 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
-use rustls::pki_types::CertificateDer;
+use rustls::crypto::aws_lc_rs::kx_group::{
+    SECP256R1, SECP256R1MLKEM768, SECP384R1, SECP384R1MLKEM1024, X25519, X25519MLKEM768,
+};
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{HandshakeKind, NamedGroup};
-use tls::{Acceptor, Connector, HostLookup, LookupFuture, Purpose, RejectedConnection, Settings, self_signed};
+use tls::{
+    Acceptor, Connector, HostLookup, LookupFuture, ProtocolOptions, Purpose, RejectedConnection, Settings, Version,
+    self_signed,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::Notify;
@@ -239,13 +244,19 @@ async fn the_key_exchange_is_the_clients_first_choice_and_takes_one_round_trip()
     let acceptor = Acceptor::new(&Settings { trusted_ca: "".into(), ..own.clone() }, None).unwrap();
     let connector = Connector::new(&own, &[]).unwrap();
     let chosen = key_exchange(&acceptor, |stream| connector.connect("localhost", stream)).await;
-    assert_eq!(chosen, (NamedGroup::secp384r1, HandshakeKind::Full));
+    assert_eq!(chosen, (NamedGroup::X25519MLKEM768, HandshakeKind::Full));
 
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(&own.cert).unwrap()).unwrap();
-    for kx_groups in
-        [vec![X25519, SECP384R1], vec![SECP256R1, SECP384R1, X25519], vec![SECP384R1, X25519], vec![SECP384R1]]
-    {
+    for kx_groups in [
+        vec![X25519MLKEM768, X25519],
+        vec![SECP256R1MLKEM768, SECP384R1],
+        vec![SECP384R1MLKEM1024],
+        vec![X25519, SECP384R1],
+        vec![SECP256R1, SECP384R1, X25519],
+        vec![SECP384R1, X25519],
+        vec![SECP384R1],
+    ] {
         let first = kx_groups[0].name();
         let provider = Arc::new(rustls::crypto::CryptoProvider { kx_groups, ..tls::provider() });
         let builder =
@@ -255,5 +266,59 @@ async fn the_key_exchange_is_the_clients_first_choice_and_takes_one_round_trip()
         ));
         let chosen = key_exchange(&acceptor, |stream| client.connect("localhost".try_into().unwrap(), stream)).await;
         assert_eq!(chosen, (first, HandshakeKind::Full));
+    }
+}
+
+#[tokio::test]
+async fn tls12_on_either_side_has_a_classical_key_exchange() {
+    let dir = tempfile::tempdir().unwrap();
+    let new = settings(dir.path(), "localhost");
+    let protocol = ProtocolOptions { version_max: Some(Version::Tls12), ..ProtocolOptions::default() };
+    let old = Settings { protocol, ..new.clone() };
+    for (server, client) in [(&old, &new), (&new, &old)] {
+        let (acceptor, connector) = (Acceptor::new(server, None).unwrap(), Connector::new(client, &[]).unwrap());
+        let chosen = key_exchange(&acceptor, |stream| connector.connect("localhost", stream)).await;
+        assert_eq!(chosen, (NamedGroup::secp384r1, HandshakeKind::Full));
+    }
+}
+
+#[tokio::test]
+async fn servers_with_only_one_key_exchange_are_reached() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = settings(dir.path(), "localhost");
+    let connector = Connector::new(&own, &[]).unwrap();
+    for (group, kind) in [
+        (X25519MLKEM768, HandshakeKind::Full),
+        (SECP384R1, HandshakeKind::Full),
+        (X25519, HandshakeKind::FullWithHelloRetryRequest),
+        (SECP256R1, HandshakeKind::FullWithHelloRetryRequest),
+        (SECP256R1MLKEM768, HandshakeKind::FullWithHelloRetryRequest),
+        (SECP384R1MLKEM1024, HandshakeKind::FullWithHelloRetryRequest),
+    ] {
+        let provider = Arc::new(rustls::crypto::CryptoProvider { kx_groups: vec![group], ..tls::provider() });
+        let builder =
+            rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        let chain = vec![CertificateDer::from_pem_file(&own.cert).unwrap()];
+        let key = PrivateKeyDer::from_pem_file(&own.key).unwrap();
+        let config = builder.with_no_client_auth().with_single_cert(chain, key).unwrap();
+        let server = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+        let (near, far) = UnixStream::pair().unwrap();
+        let (accepted, _connected) = tokio::join!(server.accept(near), connector.connect("localhost", far));
+        assert_eq!(accepted.unwrap().get_ref().1.handshake_kind(), Some(kind), "{group:?}");
+    }
+}
+
+#[tokio::test]
+async fn both_sides_can_have_certificates_with_ml_dsa() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
+    let own = Settings { trusted_ca: cert.clone(), cert, key, ..Settings::default() };
+    for algorithm in [&rcgen::PKCS_ML_DSA_44, &rcgen::PKCS_ML_DSA_65, &rcgen::PKCS_ML_DSA_87] {
+        let pair = rcgen::KeyPair::generate_for(algorithm).unwrap();
+        let made = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&pair).unwrap();
+        std::fs::write(&own.cert, made.pem()).unwrap();
+        std::fs::write(&own.key, pair.serialize_pem()).unwrap();
+        let (acceptor, connector) = (Acceptor::new(&own, None).unwrap(), Connector::new(&own, &[]).unwrap());
+        assert_eq!(connect(&acceptor, &connector, "localhost").await, (Ok("[\"localhost\"]".to_owned()), Ok(())));
     }
 }

@@ -7,6 +7,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use aws_lc_rs::rand::SystemRandom;
 use bytes::Bytes;
 use http::header;
 use http::uri::PathAndQuery;
@@ -15,7 +16,6 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
 use netio::http1::{HttpClient, Timeouts};
 use percent_encoding::percent_decode_str;
-use ring::rand::SystemRandom;
 
 use crate::reverse_proxy::{ResponseBody, ReverseProxy};
 
@@ -151,7 +151,7 @@ impl DiscoveryService {
 
     /// Creates a random token. Its directory is created first, because the time to live belongs to the directory.
     async fn create_token(&self, size: i64) -> Result<String, String> {
-        let random = ring::rand::generate::<[u8; TOKEN_LENGTH / 2]>(&SystemRandom::new());
+        let random = aws_lc_rs::rand::generate::<[u8; TOKEN_LENGTH / 2]>(&SystemRandom::new());
         let random = random.map_err(|_| "the system gives no random numbers")?.expose();
         let token = data_encoding::HEXLOWER.encode(&random);
         if let Some(ttl) = self.token_ttl {

@@ -2,8 +2,8 @@
 //! password, and include the stored hash, so that a changed password no longer matches.
 
 use super::random::Random;
+use aws_lc_rs::hmac;
 use nonpoison::Mutex;
-use ring::hmac;
 use std::collections::HashSet;
 
 /// The size of each of the two generations.

@@ -1,9 +1,9 @@
 //! Unpredictable random numbers for salts, keys and tokens.
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use nonpoison::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
 
 /// A generator seeded by the system.

@@ -2,6 +2,7 @@
 //! link can't carry a token in a header. So a `POST` with the token gets a ticket, and a `GET` redeems it.
 
 use super::{Caller, Console};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -12,7 +13,6 @@ use nonpoison::Mutex;
 use prost::Message;
 use proto::calls::Method;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -208,6 +208,11 @@ impl RevokedSerials {
 mod tests {
     use std::fs;
 
+    use aws_lc_rs::encoding::AsBigEndian;
+    use aws_lc_rs::signature::{
+        ECDSA_P256_SHA256_ASN1_SIGNING, ECDSA_P384_SHA384_ASN1_SIGNING, ECDSA_P521_SHA512_ASN1_SIGNING, EcdsaKeyPair,
+    };
+
     use super::*;
     use crate::verification::chain::Purpose;
 
@@ -263,20 +268,22 @@ mod tests {
         assert!(load_roots(&cert).is_err());
 
         let sequence = |parts: &[&[u8]]| [&[0x30, parts.concat().len() as u8], &parts.concat()[..]].concat();
-        let curves: [(_, &[u8]); 2] = [
-            (&rcgen::PKCS_ECDSA_P256_SHA256, &[6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7]),
-            (&rcgen::PKCS_ECDSA_P384_SHA384, &[6, 5, 0x2b, 0x81, 4, 0, 0x22]),
+        let curves: [(_, _, &[u8]); 3] = [
+            (
+                &rcgen::PKCS_ECDSA_P256_SHA256,
+                &ECDSA_P256_SHA256_ASN1_SIGNING,
+                &[6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7],
+            ),
+            (&rcgen::PKCS_ECDSA_P384_SHA384, &ECDSA_P384_SHA384_ASN1_SIGNING, &[6, 5, 0x2b, 0x81, 4, 0, 0x22]),
+            (&rcgen::PKCS_ECDSA_P521_SHA512, &ECDSA_P521_SHA512_ASN1_SIGNING, &[6, 5, 0x2b, 0x81, 4, 0, 0x23]),
         ];
-        for (algorithm, curve) in curves {
-            use p256::pkcs8::DecodePrivateKey;
+        for (algorithm, signing, curve) in curves {
             let pair = rcgen::KeyPair::generate_for(algorithm).unwrap();
             let certificate = rcgen::CertificateParams::new(["h".to_owned()]).unwrap().self_signed(&pair).unwrap();
             fs::write(&cert, pem("TRUSTED CERTIFICATE", &[certificate.der(), &[0x30, 0][..]].concat())).unwrap();
             let pkcs8 = pair.serialize_der();
-            let secret = match p256::SecretKey::from_pkcs8_der(&pkcs8) {
-                Ok(secret) => secret.to_bytes().to_vec(),
-                Err(_) => p384::SecretKey::from_pkcs8_der(&pkcs8).unwrap().to_bytes().to_vec(),
-            };
+            let secret = EcdsaKeyPair::from_pkcs8(signing, &pkcs8).unwrap().private_key().as_be_bytes().unwrap();
+            let secret = secret.as_ref().to_vec();
             // SEC 1 without the public key, the same without the curve, and the latter in PKCS #8.
             let head = [2, 1, 1, 4, secret.len() as u8];
             let named = sequence(&[&head, &secret, &[0xa0, curve.len() as u8], curve]);

@@ -94,8 +94,8 @@ struct Configs {
 }
 
 struct AcceptorContext {
-    /// rustls chooses P-384 for the key exchange whenever both sides have it, even if that costs another round trip.
-    /// etcd takes the client's first choice, so only clients that prefer P-384 are offered it.
+    /// Without ML-KEM, rustls chooses P-384 whenever both sides have it, even if that costs another round trip. etcd
+    /// takes the client's first choice, so only clients that prefer P-384 are offered it.
     without_p384: Configs,
     with_p384: Configs,
     verifier: Option<Arc<ClientVerifier>>,
@@ -136,7 +136,8 @@ impl Acceptor {
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(Arc::new(OwnCertificate(identity.clone())));
-            config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(|failure| SetupError::tls(&failure))?;
+            config.ticketer =
+                rustls::crypto::aws_lc_rs::Ticketer::new().map_err(|failure| SetupError::tls(&failure))?;
             config.send_tls13_tickets = 1;
             let http1 = Arc::new(config.clone());
             config.alpn_protocols = vec![ALPN_H2.to_vec()];
@@ -299,7 +300,7 @@ fn roots(settings: &Settings, reloader: &mut Reloader) -> Result<Arc<Reloadable<
     })
 }
 
-/// Whether P-384 is the first of a client's groups that [`signature::provider`] has.
+/// Whether P-384 is the first of a client's classical groups that [`signature::provider`] has.
 fn prefers_p384(offered: &[NamedGroup]) -> bool {
     let is_known =
         |group: &&NamedGroup| matches!(group, NamedGroup::X25519 | NamedGroup::secp256r1 | NamedGroup::secp384r1);

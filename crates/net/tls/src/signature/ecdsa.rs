@@ -1,90 +1,31 @@
-//! ECDSA signatures that ring doesn't support. It has the curves P-256 and P-384 with SHA-256 and SHA-384, but openssl
-//! signs with SHA-256 on every curve, and etcd generates certificates with P-521.
+//! ECDSA signatures on the curve P-224, which Go's library verifies but aws-lc-rs does not.
 
+use aws_lc_rs::digest::{self, SHA256, SHA384, SHA512};
+use p224::ecdsa::signature::hazmat::PrehashVerifier;
+use p224::ecdsa::{Signature, VerifyingKey};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id};
-use sha2::{Digest, Sha256, Sha384, Sha512};
 
 /// `ecPublicKey` with the curve `secp224r1`.
 const ECDSA_P224: AlgorithmIdentifier = AlgorithmIdentifier::from_slice(&[
     0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x21,
 ]);
-/// The shortest digest that the `p521` crate accepts.
-const P521_DIGEST_BYTES_MIN: usize = 33;
 
-/// ECDSA with a curve and a digest.
+/// ECDSA on P-224 with one digest.
 #[derive(Debug)]
-pub(crate) struct Ecdsa {
-    curve: AlgorithmIdentifier,
+pub(crate) struct P224 {
     signature: AlgorithmIdentifier,
-    digest: Sha2,
-    /// Verifies a signature. The arguments are key, digest and signature.
-    verify: fn(&[u8], &[u8], &[u8]) -> bool,
+    digest: &'static digest::Algorithm,
 }
 
-/// The digests of certificate signatures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sha2 {
-    Sha256,
-    Sha384,
-    Sha512,
-}
-
-impl Sha2 {
-    pub fn digest(self, message: &[u8]) -> Vec<u8> {
-        match self {
-            Sha2::Sha256 => Sha256::digest(message).to_vec(),
-            Sha2::Sha384 => Sha384::digest(message).to_vec(),
-            Sha2::Sha512 => Sha512::digest(message).to_vec(),
-        }
-    }
-}
-
-/// The algorithms that ring doesn't support.
-pub(crate) static ADDITIONAL_ALGORITHMS: [Ecdsa; 8] = [
-    Ecdsa { curve: ECDSA_P224, signature: alg_id::ECDSA_SHA256, digest: Sha2::Sha256, verify: verify_p224 },
-    Ecdsa { curve: ECDSA_P224, signature: alg_id::ECDSA_SHA384, digest: Sha2::Sha384, verify: verify_p224 },
-    Ecdsa { curve: ECDSA_P224, signature: alg_id::ECDSA_SHA512, digest: Sha2::Sha512, verify: verify_p224 },
-    Ecdsa { curve: alg_id::ECDSA_P256, signature: alg_id::ECDSA_SHA512, digest: Sha2::Sha512, verify: verify_p256 },
-    Ecdsa { curve: alg_id::ECDSA_P384, signature: alg_id::ECDSA_SHA512, digest: Sha2::Sha512, verify: verify_p384 },
-    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA256, digest: Sha2::Sha256, verify: verify_p521 },
-    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA384, digest: Sha2::Sha384, verify: verify_p521 },
-    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA512, digest: Sha2::Sha512, verify: verify_p521 },
+pub(crate) static P224_ALGORITHMS: [P224; 3] = [
+    P224 { signature: alg_id::ECDSA_SHA256, digest: &SHA256 },
+    P224 { signature: alg_id::ECDSA_SHA384, digest: &SHA384 },
+    P224 { signature: alg_id::ECDSA_SHA512, digest: &SHA512 },
 ];
 
-/// The crates for the curves have identical functions, but no common trait.
-macro_rules! define_verify {
-    ($name:ident, $curve:ident) => {
-        fn $name(key: &[u8], digest: &[u8], signature: &[u8]) -> bool {
-            use $curve::ecdsa::signature::hazmat::PrehashVerifier;
-            let (Ok(key), Ok(signature)) =
-                ($curve::ecdsa::VerifyingKey::from_sec1_bytes(key), $curve::ecdsa::Signature::from_der(signature))
-            else {
-                return false;
-            };
-            key.verify_prehash(digest, &signature).is_ok()
-        }
-    };
-}
-
-define_verify!(verify_p224, p224);
-define_verify!(verify_p256, p256);
-define_verify!(verify_p384, p384);
-define_verify!(verify_padded_p521, p521);
-
-fn verify_p521(key: &[u8], digest: &[u8], signature: &[u8]) -> bool {
-    verify_padded_p521(key, &pad_for_p521(digest), signature)
-}
-
-/// Adds leading zeros, which don't change the number that is signed.
-pub(crate) fn pad_for_p521(digest: &[u8]) -> Vec<u8> {
-    let mut long = vec![0; P521_DIGEST_BYTES_MIN.saturating_sub(digest.len())];
-    long.extend(digest);
-    long
-}
-
-impl SignatureVerificationAlgorithm for Ecdsa {
+impl SignatureVerificationAlgorithm for P224 {
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.curve
+        ECDSA_P224
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
@@ -92,6 +33,8 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
-        if (self.verify)(key, &self.digest.digest(message), signature) { Ok(()) } else { Err(InvalidSignature) }
+        let key = VerifyingKey::from_sec1_bytes(key).map_err(|_| InvalidSignature)?;
+        let signature = Signature::from_der(signature).map_err(|_| InvalidSignature)?;
+        key.verify_prehash(digest::digest(self.digest, message).as_ref(), &signature).map_err(|_| InvalidSignature)
     }
 }

@@ -1,4 +1,4 @@
-//! Verifies signatures of certificates and handshakes. ring does most of it; the modules add what it doesn't support.
+//! Verifies signatures of certificates and handshakes. aws-lc-rs does most of it, and the modules add what it lacks.
 
 pub(crate) mod ecdsa;
 pub(crate) mod private_key;
@@ -6,25 +6,32 @@ pub(crate) mod rsa;
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::aws_lc_rs::kx_group::{
+    SECP256R1, SECP256R1MLKEM768, SECP384R1, SECP384R1MLKEM1024, X25519, X25519MLKEM768,
+};
 use rustls::pki_types::{InvalidSignature, SignatureVerificationAlgorithm, alg_id};
 use rustls::{DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::certificate::{Certificate, der};
 use crate::error::CertError;
-use ecdsa::ADDITIONAL_ALGORITHMS;
+use ecdsa::P224_ALGORITHMS;
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// The cryptography provider for connections.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, as docs/compatibility/README.md says")]
+/// The cryptography provider for connections. It has the hybrid key exchanges that Go has.
+///
+/// A client sends key shares for X25519MLKEM768 and for P-384, so servers without ML-KEM need no further round trip.
+/// The other hybrids come last, because rustls would otherwise take SecP384r1MLKEM1024 for the classical one.
 pub fn provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    let kx_groups = vec![X25519MLKEM768, SECP384R1, X25519, SECP256R1, SECP256R1MLKEM768, SECP384R1MLKEM1024];
+    CryptoProvider { kx_groups, ..default_provider() }
 }
 
 /// All supported signature algorithms of certificates.
 fn algorithms() -> impl Iterator<Item = Algorithm> {
-    let ring_algorithms = provider().signature_verification_algorithms.all;
-    ring_algorithms.iter().copied().chain(ADDITIONAL_ALGORITHMS.iter().map(|ecdsa| ecdsa as Algorithm))
+    let provided = provider().signature_verification_algorithms.all;
+    provided.iter().copied().chain(P224_ALGORITHMS.iter().map(|p224| p224 as Algorithm))
 }
 
 /// Verifies the signature of a certificate with its issuer's key.
@@ -62,6 +69,8 @@ fn verification_error(key_algorithm: &[u8]) -> &'static str {
         "x509: Ed25519 verification failure"
     } else if key_algorithm == alg_id::RSA_ENCRYPTION.as_ref() {
         "crypto/rsa: verification error"
+    } else if [alg_id::ML_DSA_44, alg_id::ML_DSA_65, alg_id::ML_DSA_87].iter().any(|id| key_algorithm == id.as_ref()) {
+        "x509: ML-DSA verification failure: mldsa: invalid signature"
     } else {
         "x509: ECDSA verification failure"
     }
@@ -69,9 +78,7 @@ fn verification_error(key_algorithm: &[u8]) -> &'static str {
 
 /// The signature schemes that are accepted in handshakes, in the order of preference.
 pub(crate) fn schemes() -> Vec<SignatureScheme> {
-    let mut schemes = provider().signature_verification_algorithms.supported_schemes();
-    schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-    schemes
+    provider().signature_verification_algorithms.supported_schemes()
 }
 
 /// The algorithms of a signature scheme. The ECDSA schemes specify the curve only in TLS 1.3.
@@ -81,8 +88,8 @@ fn algorithms_of_scheme(scheme: SignatureScheme, fixes_curve: bool) -> Vec<Algor
         SignatureScheme::ECDSA_NISTP384_SHA384 => (alg_id::ECDSA_SHA384, alg_id::ECDSA_P384),
         SignatureScheme::ECDSA_NISTP521_SHA512 => (alg_id::ECDSA_SHA512, alg_id::ECDSA_P521),
         _ => {
-            let ring_algorithms = provider().signature_verification_algorithms.mapping;
-            let found = ring_algorithms.iter().find(|(known, _)| *known == scheme);
+            let provided = provider().signature_verification_algorithms.mapping;
+            let found = provided.iter().find(|(known, _)| *known == scheme);
             return found.map(|(_, algorithms)| algorithms.to_vec()).unwrap_or_default();
         }
     };
@@ -101,7 +108,12 @@ pub(crate) fn check_handshake(
 ) -> Result<HandshakeSignatureValid, Error> {
     use SignatureScheme as S;
     let misbehaved = || Error::from(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme);
-    if is_tls13 && matches!(signed.scheme, S::RSA_PKCS1_SHA256 | S::RSA_PKCS1_SHA384 | S::RSA_PKCS1_SHA512) {
+    let is_allowed = match signed.scheme {
+        S::RSA_PKCS1_SHA256 | S::RSA_PKCS1_SHA384 | S::RSA_PKCS1_SHA512 => !is_tls13,
+        S::ML_DSA_44 | S::ML_DSA_65 | S::ML_DSA_87 => is_tls13,
+        _ => true,
+    };
+    if !is_allowed {
         return Err(misbehaved());
     }
     let algorithms = algorithms_of_scheme(signed.scheme, is_tls13);
@@ -133,6 +145,19 @@ mod tests {
             certificate.signed[9] ^= 1;
             let failure = CertError::BadSignature("x509: ECDSA verification failure");
             assert_eq!(check_certificate(&certificate, &certificate), Err(failure), "{name}");
+        }
+    }
+
+    #[test]
+    fn signatures_of_ml_dsa_are_verified() {
+        for algorithm in [&rcgen::PKCS_ML_DSA_44, &rcgen::PKCS_ML_DSA_65, &rcgen::PKCS_ML_DSA_87] {
+            let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
+            let made = rcgen::CertificateParams::default().self_signed(&key).unwrap();
+            let mut certificate = Certificate::parse(made.der()).unwrap();
+            assert_eq!(check_certificate(&certificate, &certificate), Ok(()), "{algorithm:?}");
+            certificate.signed[9] ^= 1;
+            let failure = CertError::BadSignature("x509: ML-DSA verification failure: mldsa: invalid signature");
+            assert_eq!(check_certificate(&certificate, &certificate), Err(failure), "{algorithm:?}");
         }
     }
 

@@ -1,20 +1,19 @@
 //! Private keys in the formats of common tools: PKCS #1, PKCS #8 and SEC 1, independent of the PEM label. Also supports
-//! keys that ring refuses: those without the public key, those for P-521, and RSA keys of unusual lengths.
+//! what rustls refuses: short RSA keys, and P-521 with other digests than SHA-512.
 
-use std::fmt;
 use std::sync::Arc;
 
-use p521::ecdsa::signature::hazmat::PrehashSigner;
-use p521::ecdsa::{Signature, SigningKey as EcdsaSigningKey};
-use p521::pkcs8::{DecodePrivateKey, EncodePrivateKey, EncodePublicKey};
-use rustls::crypto::ring::sign::any_supported_type;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{
+    ECDSA_P521_SHA256_ASN1_SIGNING, ECDSA_P521_SHA384_ASN1_SIGNING, ECDSA_P521_SHA512_ASN1_SIGNING, EcdsaKeyPair,
+};
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{
     PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer, SubjectPublicKeyInfoDer,
 };
 use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
-use crate::signature::ecdsa::{Sha2, pad_for_p521};
 use crate::signature::rsa;
 
 /// Parses a private key. `None` if it is unsupported.
@@ -24,61 +23,37 @@ pub(crate) fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
         PrivatePkcs8KeyDer::from(der).into(),
         PrivateSec1KeyDer::from(der).into(),
     ];
-    let supported = forms.iter().find_map(|form| any_supported_type(form).ok());
-    supported.or_else(|| add_public_key(der)).or_else(|| P521SigningKey::read(der)).or_else(|| rsa::signing_key(der))
+    let Some(key) = forms.iter().find_map(|form| any_supported_type(form).ok()) else {
+        return rsa::signing_key(der);
+    };
+    if key.choose_scheme(&[SignatureScheme::ECDSA_NISTP521_SHA512]).is_none() {
+        return Some(key);
+    }
+    let pair = EcdsaKeyPair::from_private_key_der(&ECDSA_P521_SHA512_ASN1_SIGNING, der).ok()?;
+    Some(Arc::new(P521SigningKey { key, pair }))
 }
 
-/// Parses a P-256 or P-384 key without its public key, and adds that.
-fn add_public_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
-    let p256 = || {
-        let key = p256::SecretKey::from_pkcs8_der(der).ok().or_else(|| p256::SecretKey::from_sec1_der(der).ok());
-        key?.to_pkcs8_der().ok()
-    };
-    let p384 = || {
-        let key = p384::SecretKey::from_pkcs8_der(der).ok().or_else(|| p384::SecretKey::from_sec1_der(der).ok());
-        key?.to_pkcs8_der().ok()
-    };
-    let whole = p256().or_else(p384)?;
-    any_supported_type(&PrivatePkcs8KeyDer::from(whole.as_bytes()).into()).ok()
-}
-
-/// A P-521 key.
-#[derive(Clone)]
+/// A P-521 key that also signs for peers which don't offer SHA-512, as TLS 1.2 allows.
+#[derive(Debug)]
 struct P521SigningKey {
-    key: Arc<EcdsaSigningKey>,
-    public: SubjectPublicKeyInfoDer<'static>,
-}
-
-impl P521SigningKey {
-    fn read(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
-        let secret = p521::SecretKey::from_pkcs8_der(der).ok().or_else(|| p521::SecretKey::from_sec1_der(der).ok())?;
-        let public = secret.public_key().to_public_key_der().ok()?.into_vec();
-        let key = Arc::new(EcdsaSigningKey::from_slice(&secret.to_bytes()).ok()?);
-        Some(Arc::new(P521SigningKey { key, public: SubjectPublicKeyInfoDer::from(public) }))
-    }
-}
-
-impl fmt::Debug for P521SigningKey {
-    /// Hides the key.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("P521SigningKey")
-    }
+    key: Arc<dyn SigningKey>,
+    pair: EcdsaKeyPair,
 }
 
 impl SigningKey for P521SigningKey {
-    /// Prefers the scheme of the key's own curve. TLS 1.2 also allows the others.
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         let schemes = [
-            (SignatureScheme::ECDSA_NISTP521_SHA512, Sha2::Sha512),
-            (SignatureScheme::ECDSA_NISTP384_SHA384, Sha2::Sha384),
-            (SignatureScheme::ECDSA_NISTP256_SHA256, Sha2::Sha256),
+            (SignatureScheme::ECDSA_NISTP521_SHA512, &ECDSA_P521_SHA512_ASN1_SIGNING),
+            (SignatureScheme::ECDSA_NISTP384_SHA384, &ECDSA_P521_SHA384_ASN1_SIGNING),
+            (SignatureScheme::ECDSA_NISTP256_SHA256, &ECDSA_P521_SHA256_ASN1_SIGNING),
         ];
-        let (scheme, digest) = schemes.into_iter().find(|(scheme, _)| offered.contains(scheme))?;
-        Some(Box::new(P521Signer { key: self.key.clone(), scheme, digest }))
+        let (scheme, algorithm) = schemes.into_iter().find(|(scheme, _)| offered.contains(scheme))?;
+        let pair = self.pair.with_algorithm(algorithm).expect("all three algorithms have the key's curve");
+        Some(Box::new(P521Signer { pair, scheme }))
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
-        Some(self.public.clone())
+        self.key.public_key()
     }
 
     fn algorithm(&self) -> SignatureAlgorithm {
@@ -87,28 +62,48 @@ impl SigningKey for P521SigningKey {
 }
 
 /// Signs a handshake with a P-521 key.
+#[derive(Debug)]
 struct P521Signer {
-    key: Arc<EcdsaSigningKey>,
+    pair: EcdsaKeyPair,
     scheme: SignatureScheme,
-    digest: Sha2,
-}
-
-impl fmt::Debug for P521Signer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("P521Signer")
-    }
 }
 
 impl Signer for P521Signer {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signature: Signature = self
-            .key
-            .sign_prehash(&pad_for_p521(&self.digest.digest(message)))
-            .map_err(|_| Error::General("the key cannot sign".to_owned()))?;
-        Ok(signature.to_der().as_bytes().to_vec())
+        let signed = self.pair.sign(&SystemRandom::new(), message);
+        signed
+            .map(|signature| signature.as_ref().to_vec())
+            .map_err(|_| Error::General("the key cannot sign".to_owned()))
     }
 
     fn scheme(&self) -> SignatureScheme {
         self.scheme
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_lc_rs::signature::{
+        ECDSA_P521_SHA256_ASN1, ECDSA_P521_SHA384_ASN1, ECDSA_P521_SHA512_ASN1, UnparsedPublicKey,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_p521_key_signs_with_the_longest_digest_that_is_offered() {
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).unwrap();
+        let key = signing_key(&pair.serialize_der()).unwrap();
+        let mut offered = Vec::new();
+        for (scheme, algorithm) in [
+            (SignatureScheme::ECDSA_NISTP256_SHA256, &ECDSA_P521_SHA256_ASN1),
+            (SignatureScheme::ECDSA_NISTP384_SHA384, &ECDSA_P521_SHA384_ASN1),
+            (SignatureScheme::ECDSA_NISTP521_SHA512, &ECDSA_P521_SHA512_ASN1),
+        ] {
+            offered.push(scheme);
+            let signer = key.choose_scheme(&offered).unwrap();
+            assert_eq!(signer.scheme(), scheme);
+            let signature = signer.sign(b"message").unwrap();
+            assert_eq!(UnparsedPublicKey::new(algorithm, pair.public_key_raw()).verify(b"message", &signature), Ok(()));
+        }
     }
 }

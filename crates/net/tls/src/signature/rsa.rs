@@ -1,13 +1,12 @@
-//! RSA signatures for key sizes that Go's library supports but the crate ring does not.
+//! RSA signatures with keys of fewer than 2048 bits, which Go's library supports but aws-lc-rs does not.
 //!
-//! ring verifies signatures only with keys of at least 2048 bits, and signs only with keys of 2048, 3072 or 4096 bits.
-//! But the CAs of old clusters have shorter keys, and some servers have longer ones. They work with etcd, so they must
-//! work here. [`PublicKey`] verifies with short keys, and [`signing_key`] signs with keys of unusual sizes.
+//! The CAs of old clusters have such keys. They work with etcd, so they must work here. [`PublicKey`] verifies with
+//! them, and [`signing_key`] signs with them.
 //!
 //! With PSS padding, the salt is as long as the digest, as TLS requires.
 
 use std::fmt;
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use std::sync::Arc;
 
 use rsa::pkcs1::{DecodeRsaPrivateKey, DecodeRsaPublicKey};
@@ -19,20 +18,24 @@ use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 use crate::certificate::{der, without_zeros};
-use crate::signature::ecdsa::Sha2;
 
-/// The key sizes, in bits, whose signatures Go's library verifies but ring does not.
-const VERIFYING_BITS: Range<usize> = 1024..2048;
+/// The key sizes, in bits, that Go's library supports but aws-lc-rs does not.
+const SHORT_BITS: Range<usize> = 1024..2048;
 /// The longest public exponent that Go's library accepts.
 const EXPONENT_BITS_MAX: usize = 31;
-/// The key sizes, in bits, that Go's library accepts in a handshake.
-const SIGNING_BITS: RangeInclusive<u32> = 1024..=8192;
 
 /// How a digest is padded before it is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Padding {
     Pkcs1,
     Pss,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sha2 {
+    Sha256,
+    Sha384,
+    Sha512,
 }
 
 /// A signature scheme. TLS handshakes identify it by `name`, and certificates by `algorithm`.
@@ -58,13 +61,13 @@ const SCHEMES: [Scheme; 6] = [
 pub(crate) struct PublicKey(rsa::PublicKey);
 
 impl PublicKey {
-    /// Parses the public key of a certificate. Returns `None` if its size is not in [`VERIFYING_BITS`].
+    /// Parses the public key of a certificate. Returns `None` if its size is not in [`SHORT_BITS`].
     pub fn read(der: &[u8]) -> Option<PublicKey> {
         // Check the size before the crate `rsa` parses the key. Its parser precomputes values, which would slow down
         // every handshake with a key of a common size.
         let (_, modulus, rest) = der::element(der::sequence(der)?.0)?;
         let (_, exponent, _) = der::element(rest)?;
-        if !VERIFYING_BITS.contains(&bits(modulus)) || bits(exponent) > EXPONENT_BITS_MAX {
+        if !SHORT_BITS.contains(&bits(modulus)) || bits(exponent) > EXPONENT_BITS_MAX {
             return None;
         }
         rsa::PublicKey::from_pkcs1_der(der).ok().map(PublicKey)
@@ -96,10 +99,10 @@ fn bits(number: &[u8]) -> usize {
     number.first().map_or(0, |first| 8 * number.len() - first.leading_zeros() as usize)
 }
 
-/// Parses a private key in PKCS #1 or PKCS #8 format. Returns `None` if its size is not in [`SIGNING_BITS`].
+/// Parses a private key in PKCS #1 or PKCS #8 format. Returns `None` if its size is not in [`SHORT_BITS`].
 pub(crate) fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
     let key = rsa::PrivateKey::from_pkcs8_der(der).ok().or_else(|| rsa::PrivateKey::from_pkcs1_der(der).ok())?;
-    if !SIGNING_BITS.contains(&key.n().bit_width()) {
+    if !SHORT_BITS.contains(&(key.n().bit_width() as usize)) {
         return None;
     }
     let public = key.to_public_key().to_public_key_der().ok()?.into_vec();
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_other_lengths_create_signatures_that_ring_verifies() {
+    fn long_keys_and_those_of_unusual_lengths_create_signatures() {
         let blocks = pem::blocks(LONG_KEYS);
         assert_eq!(blocks.len(), 4);
         for pair in blocks.chunks(2) {
@@ -228,8 +231,8 @@ mod tests {
             let key = crate::signature::private_key::signing_key(&pair[0].der).unwrap();
             for scheme in [SignatureScheme::RSA_PSS_SHA256, SignatureScheme::RSA_PKCS1_SHA512] {
                 let signature = key.choose_scheme(&[scheme]).unwrap().sign(b"message").unwrap();
-                let by_ring = crate::signature::algorithms_of_scheme(scheme, false)[0];
-                assert!(by_ring.verify_signature(&certificate.key, b"message", &signature).is_ok(), "{scheme:?}");
+                let algorithm = crate::signature::algorithms_of_scheme(scheme, false)[0];
+                assert!(algorithm.verify_signature(&certificate.key, b"message", &signature).is_ok(), "{scheme:?}");
             }
         }
     }

@@ -2,12 +2,11 @@
 
 use super::Method;
 use crate::TokenOptionsError;
-use p521::ecdsa::signature::{Signer as _, Verifier as _};
-use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef, SubjectPublicKeyInfoRef};
-use ring::hmac;
-use ring::rand::SystemRandom;
-use ring::signature as sig;
-use ring::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey};
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature as sig;
+use aws_lc_rs::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair, ParsedPublicKey, RsaKeyPair};
+use pkcs8::{ObjectIdentifier, SubjectPublicKeyInfoRef};
 use tls::pem::{self, Block};
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
@@ -28,33 +27,27 @@ pub struct KeyFiles {
 pub enum Signer {
     Rsa(Box<RsaKeyPair>, &'static dyn sig::RsaEncoding),
     Ec(Box<EcdsaKeyPair>),
-    P521(Box<p521::ecdsa::SigningKey>),
     Ed25519(Ed25519KeyPair),
-    Hmac(hmac::Key),
+    Hmac(Box<hmac::Key>),
 }
 
 /// A public key, or the secret of an HMAC.
 pub enum Verifier {
-    Public(UnparsedPublicKey<Vec<u8>>),
-    P521(Box<p521::ecdsa::VerifyingKey>),
-    Hmac(hmac::Key),
+    Public(ParsedPublicKey),
+    Hmac(Box<hmac::Key>),
 }
 
 impl Signer {
-    /// `None` if the system provides no random numbers.
+    /// `None` if the library fails to sign.
     pub fn sign(&self, message: &[u8]) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
         match self {
             Signer::Rsa(key, encoding) => {
-                let mut signature = vec![0; key.public().modulus_len()];
+                let mut signature = vec![0; key.public_modulus_len()];
                 key.sign(*encoding, &random, message, &mut signature).ok()?;
                 Some(signature)
             }
             Signer::Ec(key) => Some(key.sign(&random, message).ok()?.as_ref().to_vec()),
-            Signer::P521(key) => {
-                let signature: p521::ecdsa::Signature = key.try_sign(message).ok()?;
-                Some(signature.to_bytes().to_vec())
-            }
             Signer::Ed25519(key) => Some(key.sign(message).as_ref().to_vec()),
             Signer::Hmac(key) => Some(hmac::sign(key, message).as_ref().to_vec()),
         }
@@ -64,9 +57,7 @@ impl Signer {
 impl Verifier {
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
-            Verifier::Public(key) => key.verify(message, signature).is_ok(),
-            Verifier::P521(key) => p521::ecdsa::Signature::from_slice(signature)
-                .is_ok_and(|signature| key.verify(message, &signature).is_ok()),
+            Verifier::Public(key) => key.verify_sig(message, signature).is_ok(),
             Verifier::Hmac(key) => hmac::verify(key, message, signature).is_ok(),
         }
     }
@@ -140,7 +131,7 @@ fn secret(method: Method, file: &[u8]) -> Result<(Option<Signer>, Verifier), Tok
         Method::Hs512 => hmac::HMAC_SHA512,
         _ => hmac::HMAC_SHA256,
     };
-    let key = hmac::Key::new(algorithm, file);
+    let key = Box::new(hmac::Key::new(algorithm, file));
     Ok((Some(Signer::Hmac(key.clone())), Verifier::Hmac(key)))
 }
 
@@ -154,14 +145,11 @@ fn verifier(method: Method, public: Vec<u8>) -> Option<Verifier> {
         Method::Ps512 => &sig::RSA_PSS_2048_8192_SHA512,
         Method::Es256 => &sig::ECDSA_P256_SHA256_FIXED,
         Method::Es384 => &sig::ECDSA_P384_SHA384_FIXED,
+        Method::Es512 => &sig::ECDSA_P521_SHA512_FIXED,
         Method::EdDsa => &sig::ED25519,
-        Method::Es512 => {
-            let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(&public).ok()?;
-            return Some(Verifier::P521(Box::new(key)));
-        }
         Method::Hs256 | Method::Hs384 | Method::Hs512 => return None,
     };
-    Some(Verifier::Public(UnparsedPublicKey::new(algorithm, public)))
+    ParsedPublicKey::new(algorithm, public).ok().map(Verifier::Public)
 }
 
 /// The public key in a block, which holds the key itself or a certificate.
@@ -192,7 +180,7 @@ fn rsa_private(method: Method, block: &Block) -> Option<Pair> {
         Method::Ps512 => &sig::RSA_PSS_SHA512,
         _ => return None,
     };
-    Some(Pair { public: key.public().as_ref().to_vec(), signer: Signer::Rsa(Box::new(key), encoding) })
+    Some(Pair { public: key.public_key().as_ref().to_vec(), signer: Signer::Rsa(Box::new(key), encoding) })
 }
 
 fn rsa_public(_method: Method, block: &Block) -> Option<Vec<u8>> {
@@ -208,30 +196,13 @@ fn curve_of(method: Method) -> ObjectIdentifier {
 }
 
 fn ec_private(method: Method, block: &Block) -> Option<Pair> {
-    let wrapped = PrivateKeyInfoRef::try_from(block.der.as_slice()).ok();
-    if wrapped.as_ref().is_some_and(|key| key.algorithm.oid != EC) {
-        return None;
-    }
-    let outer_curve = wrapped.as_ref().and_then(|key| key.algorithm.parameters_oid().ok());
-    let inner = wrapped.as_ref().map_or(block.der.as_slice(), |key| key.private_key.as_bytes());
-    let key = sec1::EcPrivateKey::try_from(inner).ok()?;
-    let inner_curve = key.parameters.and_then(|parameters| parameters.named_curve());
-    if outer_curve.or(inner_curve)? != curve_of(method) {
-        return None;
-    }
-    if method == Method::Es512 {
-        let signer = p521::ecdsa::SigningKey::from_slice(key.private_key).ok()?;
-        let public = p521::ecdsa::VerifyingKey::from(&signer).to_sec1_point(false).as_bytes().to_vec();
-        return Some(Pair { public, signer: Signer::P521(Box::new(signer)) });
-    }
     let algorithm = match method {
         Method::Es256 => &sig::ECDSA_P256_SHA256_FIXED_SIGNING,
-        _ => &sig::ECDSA_P384_SHA384_FIXED_SIGNING,
+        Method::Es384 => &sig::ECDSA_P384_SHA384_FIXED_SIGNING,
+        _ => &sig::ECDSA_P521_SHA512_FIXED_SIGNING,
     };
-    let public = key.public_key?;
-    let random = SystemRandom::new();
-    let signer = EcdsaKeyPair::from_private_key_and_public_key(algorithm, key.private_key, public, &random).ok()?;
-    Some(Pair { public: public.to_vec(), signer: Signer::Ec(Box::new(signer)) })
+    let key = EcdsaKeyPair::from_private_key_der(algorithm, &block.der).ok()?;
+    Some(Pair { public: key.public_key().as_ref().to_vec(), signer: Signer::Ec(Box::new(key)) })
 }
 
 fn ec_public(method: Method, block: &Block) -> Option<Vec<u8>> {

@@ -1,7 +1,7 @@
 //! Signed tokens (JSON Web Token, RFC 7519). No member stores them: they are valid on every member that has the key.
 //!
 //! The usual library supports neither ES512 nor all key formats that etcd accepts, and beyond that a token is only
-//! three parts in base64. All cryptography is that of `ring`, and of `p521` for the one curve that `ring` lacks.
+//! three parts in base64. All cryptography is that of AWS-LC.
 
 mod keys;
 mod method;

@@ -1,6 +1,7 @@
 //! The database as a stream: parts of 32 KiB, then the SHA-256 of all of them. A slow client holds one chunk in memory,
 //! and the commit that the chunks are read from, whose pages are not reused meanwhile.
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
@@ -8,7 +9,6 @@ use member::pins::Pinned;
 use memory_budget::Charge;
 use mvcc::{SnapshotChunks, SnapshotSource};
 use proto::etcdserverpb::SnapshotResponse;
-use ring::digest::{Context, SHA256};
 use std::time::Instant;
 use telemetry::logging::{self, lines};
 use tokio_stream::Stream;
@@ -28,7 +28,7 @@ struct Progress {
     remaining: u64,
     /// Bytes that were read but not sent yet.
     unsent: Bytes,
-    /// Of `ring`, which is fast also on processors without instructions for SHA.
+    /// Of AWS-LC, which is fast also on processors without instructions for SHA.
     hash: Context,
     ended: bool,
     began: Instant,
