@@ -12,6 +12,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -254,6 +255,10 @@ func makeAll(dir string) {
 		"rsa-1024": must(rsa.GenerateKey(rand.Reader, 1024)), "ed25519": must(ed, err),
 		"p224": must(ecdsa.GenerateKey(elliptic.P224(), rand.Reader)), "p384": must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)),
 		"p521": must(ecdsa.GenerateKey(elliptic.P521(), rand.Reader)),
+
+		"ml-dsa-44": must(mldsa.GenerateKey(mldsa.MLDSA44())),
+		"ml-dsa-65": must(mldsa.GenerateKey(mldsa.MLDSA65())),
+		"ml-dsa-87": must(mldsa.GenerateKey(mldsa.MLDSA87())),
 	}
 	for name, key := range keys {
 		by := issue(authority("with "+name), nil, key)

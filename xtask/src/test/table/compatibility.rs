@@ -51,9 +51,13 @@ pub fn comparisons() -> Vec<Suite> {
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work")
             .short(Shared, "tests/compatibility/released/run --ours {checked}"),
-        suite("tls", "TLS works between Quorate, etcd and curl")
-            .needs(&[Program("curl"), Program("openssl")])
-            .short(Shared, "tests/compatibility/tls/run --ours {checked} {3.5.1}"),
+        suite("tls", "TLS works between Quorate, etcd, curl, Go, OpenSSL and Java")
+            .needs(&[Program("curl"), Program("openssl"), Program("go"), Program("java")])
+            .short(
+                Shared,
+                "tests/compatibility/tls/run --ours {checked} {3.5.1}
+                 tests/compatibility/tls/algorithms/run --ours {checked} {3.4} {3.5} {3.6} {3.7}",
+            ),
         suite("tls-table", "the same certificates are accepted as by Go's library")
             .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
             .short(Shared, "tests/compatibility/tls/table/run --ours {checked}"),

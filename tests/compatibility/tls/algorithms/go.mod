@@ -1,0 +1,3 @@
+module quorate/tests/compatibility/tls/algorithms
+
+go 1.27
