@@ -5,6 +5,8 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
+use crate::certificate::der;
+
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
@@ -68,7 +70,19 @@ fn parse_block(block: &str, after_end: &str) -> Option<Block> {
     let headers = body.lines().take_while(is_header);
     let encrypted = label == "ENCRYPTED PRIVATE KEY" || headers.clone().any(|line| line.contains("ENCRYPTED"));
     let data: String = body.lines().skip(headers.count()).flat_map(str::split_whitespace).collect();
-    Some(Block { label: label.to_owned(), encrypted, der: BASE64.decode(data).ok()? })
+    let der = BASE64.decode(data).ok()?;
+    Some(Block { label: label.to_owned(), encrypted, der: as_first_version(&der).unwrap_or(der) })
+}
+
+/// Rewrites a key in the second version of PKCS #8, which adds the public key. Java writes it and Go reads it, but AWS-LC
+/// doesn't. Returns `None` for all other content.
+fn as_first_version(encoded: &[u8]) -> Option<Vec<u8>> {
+    const FIRST: [u8; 3] = [2, 1, 0];
+    const SECOND: [u8; 3] = [2, 1, 1];
+    let fields = der::sequence(encoded)?.0.strip_prefix(&SECOND)?;
+    let (_algorithm, after_algorithm) = der::sequence(fields)?;
+    let (_, _private_key, additions) = der::element(after_algorithm)?;
+    Some(der::encode_sequence(&[&FIRST, &fields[..fields.len() - additions.len()]].concat()))
 }
 
 #[cfg(test)]
@@ -76,6 +90,21 @@ mod tests {
     use super::*;
 
     const ONE: &str = "-----BEGIN CERTIFICATE-----\nAQID\nBA==\n-----END CERTIFICATE-----\n";
+
+    #[test]
+    fn keys_in_the_second_version_of_pkcs8_are_read_like_the_first() {
+        for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P521_SHA512] {
+            let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
+            let first = key.serialize_der();
+            let fields = &der::sequence(&first).unwrap().0[3..];
+            let second = der::encode_sequence(&[&[2, 1, 1], fields, &[0x81, 2, 0, 4]].concat());
+            for encoded in [&first, &second] {
+                let file =
+                    format!("{BEGIN}PRIVATE KEY{DASHES}\n{}\n{END}PRIVATE KEY{DASHES}\n", BASE64.encode(encoded));
+                assert_eq!(blocks(file.as_bytes())[0].der, first);
+            }
+        }
+    }
 
     fn labels_and_contents(file: &[u8]) -> Vec<(String, Vec<u8>)> {
         blocks(file).into_iter().map(|block| (block.label, block.der)).collect()

@@ -24,6 +24,19 @@ pub(crate) fn sequence(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     element(bytes).filter(|(tag, ..)| *tag == 0x30).map(|(_, body, rest)| (body, rest))
 }
 
+/// A sequence with this content.
+pub(crate) fn encode_sequence(content: &[u8]) -> Vec<u8> {
+    let digits = content.len().to_be_bytes();
+    let length = match u8::try_from(content.len()) {
+        Ok(short @ 0..=0x7f) => vec![short],
+        _ => {
+            let significant = &digits[content.len().leading_zeros() as usize / 8..];
+            [&[0x80 | significant.len() as u8], significant].concat()
+        }
+    };
+    [&[0x30], &length[..], content].concat()
+}
+
 /// The content of a bit string. `None` if it doesn't consist of whole bytes.
 pub(crate) fn bit_string(bytes: &[u8]) -> Option<&[u8]> {
     let (tag, body, _) = element(bytes)?;
