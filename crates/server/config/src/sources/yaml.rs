@@ -10,15 +10,33 @@ use crate::ConfigError;
 /// Parses the first document; etcd ignores the others. The error texts are those of etcd's YAML library, as far as the
 /// causes are the same.
 pub fn parse(text: &str) -> Result<Tree, ConfigError> {
-    let text = &*yamltext::with_unique_anchors(text);
-    let Some(first) = yaml_serde::Deserializer::from_str(text).next() else { return Ok(Tree::Null) };
-    Tree::deserialize(first).map_err(|error| ConfigError::Yaml(error_text(&error, text)))
+    let text = &prepared(text);
+    let mut documents = yaml_serde::Deserializer::from_str(text).map(Tree::deserialize);
+    let first = documents.next().unwrap_or(Ok(Tree::Null));
+    let first = first.map_err(|error| ConfigError::Yaml(error_text(&error, text)))?;
+    if let Some(line) = documents.next().and_then(|second| line_of_cut_off_key(&second.err()?, text)) {
+        return Err(ConfigError::Yaml(format!("line {line}: this key is indented less than the first one")));
+    }
+    Ok(first)
 }
 
 /// All documents up to the first one that is invalid.
 pub fn documents(text: &str) -> Vec<Tree> {
-    let text = &*yamltext::with_unique_anchors(text);
-    yaml_serde::Deserializer::from_str(text).map_while(|document| Tree::deserialize(document).ok()).collect()
+    yaml_serde::Deserializer::from_str(&prepared(text)).map_while(|document| Tree::deserialize(document).ok()).collect()
+}
+
+/// A file that was joined from others has byte order marks at the start of lines. The parser would take them for indentation.
+fn prepared(text: &str) -> String {
+    let unmarked: String = text.split_inclusive('\n').map(|line| line.trim_start_matches('\u{feff}')).collect();
+    yamltext::with_unique_anchors(&unmarked).into()
+}
+
+/// A key that is indented less than the first one ends the document. etcd then ignores all further settings, also those of TLS.
+fn line_of_cut_off_key(error: &yaml_serde::Error, text: &str) -> Option<usize> {
+    let line = error.location()?.line();
+    // The library has no types for its errors.
+    let lacks_separator = error.to_string().starts_with("did not find expected <document start>");
+    (lacks_separator && text.lines().nth(line - 1)?.contains(':')).then_some(line)
 }
 
 /// The beginnings of the parser's error texts. etcd's library counts lines from 0 in these, but from 1 in errors of the
@@ -267,5 +285,20 @@ mod tests {
         ] {
             assert_eq!(parse(document).err(), Some(ConfigError::Yaml(error.to_owned())), "{document:?}");
         }
+    }
+
+    #[test]
+    fn no_start_of_a_file_hides_its_later_keys() {
+        let keys = |text: &str| match parse(text).unwrap() {
+            Tree::Map(entries) => Vec::from_iter(entries.into_iter().map(|(key, _)| key)),
+            other => panic!("{other:?}"),
+        };
+        for start in ["", "\u{feff}", "# comment\n\u{feff}", "---\n\u{feff}", "\n\u{feff}\u{feff}"] {
+            for end in ["", "---\nc: 3\n", "---\nc: [\n"] {
+                assert_eq!(keys(&format!("{start}a: 1\nb: 2\n{end}")), ["a", "b"], "{start:?} {end:?}");
+            }
+        }
+        let refusal = parse("# comment\n a: 1\nb: 2\n").unwrap_err().to_string();
+        assert!(refusal.ends_with("line 3: this key is indented less than the first one"), "{refusal}");
     }
 }
