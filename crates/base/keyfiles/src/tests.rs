@@ -149,6 +149,13 @@ fn trees_become_keys_and_values_stay_as_typed() {
 }
 
 #[test]
+fn properties_in_utf16_without_a_mark_are_refused() {
+    let utf16: Vec<u8> = "a=1\nb=2\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let refusal = read(Some(Format::Properties), utf16);
+    assert!(refusal.ends_with("line 1: a zero byte; save the file as UTF-8"), "{refusal}");
+}
+
+#[test]
 fn the_output_of_other_tools_is_recognised() {
     let etcd =
         r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","version":1,"value":"Yg=="},{"key":"Yw=="}],"count":2}"#;

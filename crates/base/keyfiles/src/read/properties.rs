@@ -9,6 +9,11 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 /// Like Java's resource bundles, this takes UTF-8 if the bytes are valid, and otherwise ISO 8859-1. Returns the number of
 /// documents, which Spring separates by a comment.
 pub fn read(bytes: Vec<u8>, sink: Sink<'_>) -> Result<u64> {
+    // UTF-16 without a byte order mark is full of these, and would pass for other keys.
+    if let Some(zero) = bytes.iter().position(|byte| *byte == 0) {
+        let lines_before: u64 = bytes[..zero].iter().map(|byte| u64::from(*byte == b'\n')).sum();
+        return Err(Error::at(lines_before + 1, "a zero byte; save the file as UTF-8"));
+    }
     let text =
         String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
     let text = usertext::strip_byte_order_mark(&text).replace("\r\n", "\n");
