@@ -104,7 +104,7 @@ impl Pool {
     pub async fn borrow(&self, url: &PeerUrl, demand: Demand) -> Result<Loan, DialError> {
         let (waiter, loan) = oneshot::channel();
         let address = self.address(url);
-        address.change(|state, _| state.enqueue(demand, waiter));
+        address.change(|state, now| state.enqueue(demand, waiter, now));
         loan.await.unwrap_or_else(|_| Err(aborted()))
     }
 

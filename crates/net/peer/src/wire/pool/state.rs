@@ -16,6 +16,9 @@ pub(crate) const CONNECTIONS_MAX: usize = 112;
 const DIALS_MAX: usize = 4;
 /// After this time, an attempt to connect may be stuck, and another may begin beside it.
 const STALL_TIME: Duration = Duration::from_secs(3);
+/// If no connection can serve a client's call, it doesn't rely on an attempt that was this old when it arrived. That one may
+/// have begun during a fault that is over.
+const CALL_TRUST_TIME: Duration = Duration::from_millis(100);
 /// How long requests wait for a busy connection before another is opened.
 const PATIENCE: Duration = Duration::from_millis(10);
 /// Shorter than the 5 s after which the other end closes an idle connection, and longer than the 4 s between probes.
@@ -84,6 +87,8 @@ pub(super) struct State<C, W> {
     idle: Vec<(Open<C>, Instant)>,
     /// By priority, then by arrival.
     waiting: VecDeque<(Demand, W)>,
+    /// When the last request of each priority has arrived.
+    arrivals: BTreeMap<Priority, Instant>,
     lent_to_renewals: usize,
     lent_to_others: usize,
     /// When each attempt began; `None` while it waits for its time.
@@ -100,6 +105,7 @@ impl<C: Closable, W: Closable> State<C, W> {
         State {
             idle: Vec::new(),
             waiting: VecDeque::new(),
+            arrivals: BTreeMap::new(),
             lent_to_renewals: 0,
             lent_to_others: 0,
             dials: BTreeMap::new(),
@@ -109,7 +115,8 @@ impl<C: Closable, W: Closable> State<C, W> {
         }
     }
 
-    pub fn enqueue(&mut self, demand: Demand, request: W) {
+    pub fn enqueue(&mut self, demand: Demand, request: W, now: Instant) {
+        self.arrivals.insert(demand.priority, now);
         let position = self.waiting.partition_point(|(other, _)| other.priority <= demand.priority);
         self.waiting.insert(position, (demand, request));
     }
@@ -215,7 +222,15 @@ impl<C: Closable, W: Closable> State<C, W> {
 
     fn renewals_lack_dial(&self) -> bool {
         let waiting = self.waiting.partition_point(|(demand, _)| demand.is_renewal());
-        waiting > self.dials.keys().filter(|id| id.is_for_renewal).count()
+        waiting > self.dials.keys().filter(|id| id.is_for_renewal).count() || self.has_only_old_dials(Priority::Renewal)
+    }
+
+    /// Whether requests of this priority wait, and all their attempts were old when the last of them arrived.
+    fn has_only_old_dials(&self, priority: Priority) -> bool {
+        let is_waiting = self.waiting.iter().any(|(demand, _)| demand.priority == priority);
+        let Some(arrived) = self.arrivals.get(&priority).filter(|_| is_waiting) else { return false };
+        let mut dials = self.dials.iter().filter(|(id, _)| id.is_for_renewal == (priority == Priority::Renewal));
+        dials.all(|(_, began)| began.is_some_and(|began| began + CALL_TRUST_TIME < *arrived))
     }
 
     fn others_lack_dial(&self, now: Instant) -> bool {
@@ -226,7 +241,8 @@ impl<C: Closable, W: Closable> State<C, W> {
         // One connection must have worked before several are tried at once.
         let is_within_limit = !self.can_share || (recent < self.lent().max(1) && all < DIALS_MAX);
         let has_no_dial = |demand: &Demand| !dials().any(|began| began.is_none_or(|began| demand.accepts(began)));
-        let is_needed = (recent < requests && is_within_limit) || waiting.any(has_no_dial);
+        let are_calls_stuck = self.lent() == 0 && self.has_only_old_dials(Priority::Bulk);
+        let is_needed = (recent < requests && is_within_limit) || are_calls_stuck || waiting.any(has_no_dial);
         is_needed && self.lent_to_others + all < CONNECTIONS_MAX
     }
 

@@ -58,7 +58,7 @@ fn run(peer: Peer, requests: &[Request]) -> Outcome {
         match event {
             Event::Arrive(number) => {
                 let Request { priority, demands_new, .. } = requests[number];
-                state.enqueue(Demand { priority, opened_since: demands_new.then_some(now) }, number);
+                state.enqueue(Demand { priority, opened_since: demands_new.then_some(now) }, number, now);
             }
             Event::Begin(id) => {
                 if state.begin_dial(id, now) {
@@ -143,7 +143,7 @@ fn renewals_that_overlap_keep_their_connections() {
 fn a_stuck_handshake_keeps_no_later_request_waiting() {
     let (start, mut state) = (Instant::now(), State::<usize, usize>::new());
     let mut request_at = |now: Instant| {
-        state.enqueue(Demand::default(), 0);
+        state.enqueue(Demand::default(), 0, now);
         let [Action::Dial(id, _)] = state.actions(now)[..] else { return None };
         state.begin_dial(id, now).then_some(id)
     };
@@ -151,6 +151,20 @@ fn a_stuck_handshake_keeps_no_later_request_waiting() {
     assert_eq!(request_at(start + STALL_TIME / 2), None);
     assert!(request_at(start + STALL_TIME).is_some());
     assert!(state.dial_failed(stuck, true, start + 2 * STALL_TIME).is_empty(), "the other attempt may succeed");
+}
+
+#[test]
+fn a_call_of_a_client_does_not_wait_for_an_attempt_from_before_it() {
+    for priority in [Priority::Renewal, Priority::Bulk] {
+        let (start, mut state) = (Instant::now(), State::<usize, usize>::new());
+        for now in [start, start + 2 * CALL_TRUST_TIME] {
+            state.enqueue(Demand { priority, opened_since: None }, 0, now);
+            let [Action::Dial(id, at)] = state.actions(now)[..] else { panic!("no attempt for {priority:?}") };
+            assert!(at == now && state.begin_dial(id, now));
+            // The caller gives up, and its attempt is stuck.
+            state.waiting.clear();
+        }
+    }
 }
 
 fn any_request() -> impl Strategy<Value = Request> {
