@@ -109,6 +109,8 @@ pub trait Host: Send + Sync + 'static {
 pub enum WriteProof {
     /// Writes of the last minutes will do, so that the disk may rest.
     Recent,
+    /// The same, for someone who may have changed a certificate or a firewall a moment ago. It tries new connections.
+    RecentWithNewLinks,
     /// It writes now.
     Fresh,
     /// The member that asks has just written. A linearizable read then shows that this member's disk has taken that entry.
@@ -116,9 +118,15 @@ pub enum WriteProof {
 }
 
 impl WriteProof {
+    /// Whether the caller is about to stop a member, and waits for thorough checks.
+    pub fn is_thorough(self) -> bool {
+        matches!(self, WriteProof::Fresh | WriteProof::Read)
+    }
+
     pub(crate) fn query(self) -> &'static str {
         match self {
             WriteProof::Recent => "",
+            WriteProof::RecentWithNewLinks => "?connect",
             WriteProof::Fresh => "?write",
             WriteProof::Read => "?read",
         }
@@ -126,6 +134,7 @@ impl WriteProof {
 
     pub(crate) fn of_query(query: Option<&str>) -> WriteProof {
         match query {
+            Some("connect") => WriteProof::RecentWithNewLinks,
             Some("write") => WriteProof::Fresh,
             Some("read") => WriteProof::Read,
             _ => WriteProof::Recent,

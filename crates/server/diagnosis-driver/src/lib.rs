@@ -225,10 +225,12 @@ impl Doctor {
         self.spawn(async move { doctor.gather_own(proof).await })
     }
 
-    /// The facts of all members that this one can reach. `None` while the member starts or stops.
+    /// The facts of all members that this one can reach. `None` while the member starts or stops. With an `age_max` of
+    /// zero, not even a connection from before the call counts.
     pub fn facts(self: &Arc<Self>, age_max: Duration) -> BoxFuture<'static, Option<ClusterFacts>> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all(WriteProof::Recent)).await })
+        let proof = if age_max.is_zero() { WriteProof::RecentWithNewLinks } else { WriteProof::Recent };
+        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all(proof)).await })
     }
 
     /// The result of the last [`Doctor::facts`], at once.

@@ -91,7 +91,7 @@ impl Doctor {
         let link = LinkFacts { to: member.id, ..link };
         let checked = match drops_large_packets {
             // Routine checks run at each scrape of the metrics, which is too often for that much data.
-            Ok(false) if proof != WriteProof::Recent => self.try_largest_write(url, link).await,
+            Ok(false) if proof.is_thorough() => self.try_largest_write(url, link).await,
             outcome => outcome.map(|drops_large_packets| LinkFacts { drops_large_packets, ..link }),
         };
         checked.unwrap_or_else(|error| failed(error.to_string()))
@@ -210,8 +210,7 @@ impl Doctor {
         let url = self.find(member).await.ok()?;
         let (mut detail, mut is_of_other_member) = (Detail::Nothing, false);
         // The other member may wait for its own links that long.
-        let timeout =
-            self.timeout() * 5 / 2 + if proof == WriteProof::Recent { Duration::ZERO } else { LARGEST_WRITE_TIMEOUT };
+        let timeout = self.timeout() * 5 / 2 + if proof.is_thorough() { LARGEST_WRITE_TIMEOUT } else { Duration::ZERO };
         let error = match self.peers.client().facts(url, proof, timeout).await.map(MemberFacts::decode) {
             Ok(Ok(facts)) if facts.id == member.id => return Some(Reply { facts, is_of_other_member }),
             Ok(Ok(facts)) => {

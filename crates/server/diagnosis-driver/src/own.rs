@@ -26,12 +26,12 @@ impl Doctor {
     pub(crate) async fn gather_own(&self, proof: WriteProof) -> MemberFacts {
         let (member, id) = (&self.member, self.member.member_id());
         if proof != WriteProof::Recent {
-            // The caller is about to act, and may have changed a certificate a moment ago.
+            // The caller may have changed a certificate a moment ago.
             self.peers.renew();
         }
         let others = member.view().members().to_proto();
         let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other, proof)));
-        let latest = if proof == WriteProof::Recent { &self.links } else { &self.fresh_links };
+        let latest = if proof.is_thorough() { &self.fresh_links } else { &self.links };
         let links = latest.get(LINKS_AGE_MAX, links).shared();
         // Without a link to a majority, a probe would only time out, and the links already show the cause.
         let lacks_majority = async {
@@ -129,7 +129,7 @@ impl Doctor {
 
     /// A caller that is about to act waits for a thorough look.
     async fn files_for(&self, proof: WriteProof, members: &[Member]) -> Found {
-        if proof == WriteProof::Recent {
+        if !proof.is_thorough() {
             return self.files.look().await;
         }
         let mut found = self.files.look_thoroughly().await;

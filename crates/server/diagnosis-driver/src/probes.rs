@@ -25,10 +25,10 @@ impl Doctor {
             let age_max = match proof {
                 WriteProof::Fresh => Duration::ZERO,
                 WriteProof::Read => return Attempt::default(),
-                WriteProof::Recent if self.timeline().proves_writes(self.started_at.elapsed()) => {
+                _ if self.timeline().proves_writes(self.started_at.elapsed()) => {
                     return Attempt::default();
                 }
-                WriteProof::Recent => WRITE_AGE_MAX,
+                WriteProof::Recent | WriteProof::RecentWithNewLinks => WRITE_AGE_MAX,
             };
             self.write.get(age_max, attempt(timeout, || list_alarms(handle))).await
         };
