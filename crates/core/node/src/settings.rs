@@ -42,8 +42,11 @@ impl SettingsReader {
         let pairs = self.pairs(keys).map_err(|error| error.to_string())?;
         let settings = SettingKeys::of_range(self.cluster_id, keys.revision(), &pairs);
         for version in self.unread_records(keys).map_err(|error| error.to_string())? {
+            // It may be an old record that was copied back over one which withdrew a request to shrink.
+            let may_hide_withdrawal = version.mod_revision <= keys.compact_revision();
             let then = SettingKeys::of_range(self.cluster_id, keys.revision(), &[version]);
-            self.remembered = then.resolve(self.remembered.as_ref())?.record;
+            let record = then.resolve(self.remembered.as_ref())?.record;
+            self.remembered = if may_hide_withdrawal { record.map(Record::without_shrinking) } else { record };
         }
         if std::mem::take(&mut self.may_be_restored) {
             self.remembered = self.remembered.take().map(Record::without_shrinking);

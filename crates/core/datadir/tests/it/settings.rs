@@ -62,6 +62,16 @@ fn a_member_that_was_down_finds_a_record_that_is_deleted_or_overwritten() {
 }
 
 #[test]
+fn a_member_that_was_down_removes_no_living_voter_if_the_history_is_compacted() {
+    let (mut member, wanted) = shrinking();
+    member.put("other", "", 0).unwrap();
+    member.compact(member.revision(), true);
+    member.wait(Duration::from_secs(1));
+    let stored = read(&mut SettingsReader::new(member.booted.cluster_id), &member);
+    assert_eq!(stored, Stored { shrinks_from: Vec::new(), ..wanted });
+}
+
+#[test]
 fn a_member_without_a_file_may_be_restored_and_removes_no_living_voter() {
     let (member, wanted) = shrinking();
     let stored = read(&mut SettingsReader::from_file(member.booted.cluster_id, b""), &member);

@@ -143,7 +143,11 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
         let is_in_effect = is_valid && stored == resolved.stored;
         let Some(txn) = keys.rewrite(&resolved, &stored).filter(|_| !is_in_effect) else { return Ok(()) };
         match client.call(&methods::TXN, txn).await {
-            Ok(response) if response.succeeded => return Ok(()),
+            Ok(response) if response.succeeded => {
+                // This makes the leader remember the record now. A script may delete and compact all keys next.
+                leader_status(client).await;
+                return Ok(());
+            }
             Ok(_) => {}
             // Above its quota, etcd or Quorate 0.4.0 says so even if it has applied the transaction. The next turn shows that.
             Err(error) if error.known() == Some(ClientError::NoSpace) && !has_met_quota => has_met_quota = true,
