@@ -14,8 +14,8 @@ pub fn parse(text: &str) -> Result<Tree, ConfigError> {
     let mut documents = yaml_serde::Deserializer::from_str(text).map(Tree::deserialize);
     let first = documents.next().unwrap_or(Ok(Tree::Null));
     let first = first.map_err(|error| ConfigError::Yaml(error_text(&error, text)))?;
-    if let Some(line) = documents.next().and_then(|second| line_of_cut_off_key(&second.err()?, text)) {
-        return Err(ConfigError::Yaml(format!("line {line}: this key is indented less than the first one")));
+    if let Some(line) = documents.next().and_then(|second| line_before_lost_keys(&second.err()?, text)) {
+        return Err(ConfigError::Yaml(format!("line {line}: {LOST_KEYS}")));
     }
     Ok(first)
 }
@@ -27,16 +27,22 @@ pub fn documents(text: &str) -> Vec<Tree> {
 
 /// A file that was joined from others has byte order marks at the start of lines. The parser would take them for indentation.
 fn prepared(text: &str) -> String {
-    let unmarked: String = text.split_inclusive('\n').map(|line| line.trim_start_matches('\u{feff}')).collect();
+    let unmarked: String = text.split_inclusive(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}')).collect();
     yamltext::with_unique_anchors(&unmarked).into()
 }
 
-/// A key that is indented less than the first one ends the document. etcd then ignores all further settings, also those of TLS.
-fn line_of_cut_off_key(error: &yaml_serde::Error, text: &str) -> Option<usize> {
-    let line = error.location()?.line();
+const LOST_KEYS: &str =
+    "the settings end here, but keys follow; check the indentation of the first key, and the braces";
+
+/// A surplus brace ends the document, and so does a key that is indented less than the first one. etcd then ignores all further
+/// keys, also those of TLS.
+fn line_before_lost_keys(error: &yaml_serde::Error, text: &str) -> Option<usize> {
+    let at = error.location()?;
+    let (before, rest) = text.split_at_checked(at.index())?;
     // The library has no types for its errors.
     let lacks_separator = error.to_string().starts_with("did not find expected <document start>");
-    (lacks_separator && text.lines().nth(line - 1)?.contains(':')).then_some(line)
+    let has_end_marker = before.lines().any(|line| line.starts_with("..."));
+    (lacks_separator && !has_end_marker && rest.contains(':')).then(|| at.line())
 }
 
 /// The beginnings of the parser's error texts. etcd's library counts lines from 0 in these, but from 1 in errors of the
@@ -298,7 +304,13 @@ mod tests {
                 assert_eq!(keys(&format!("{start}a: 1\nb: 2\n{end}")), ["a", "b"], "{start:?} {end:?}");
             }
         }
-        let refusal = parse("# comment\n a: 1\nb: 2\n").unwrap_err().to_string();
-        assert!(refusal.ends_with("line 3: this key is indented less than the first one"), "{refusal}");
+        for complete in ["{\"a\": 1, \"b\": 2},\n", "a: 1\nb: 2\n...\nnote: x\n", "# c\r\u{feff}a: 1\rb: 2\r"] {
+            assert_eq!(keys(complete), ["a", "b"], "{complete:?}");
+        }
+        for cut_off in
+            ["# é\n a: 1\nb: 2\n", "\r a: 1\rb: 2\r", "\n a: 1\nx\nb: 2\n", "{\n\"a\": {\"c\": 1}}\n,\n\"b\": 2}\n"]
+        {
+            assert_eq!(parse(cut_off).err(), Some(ConfigError::Yaml(format!("line 3: {LOST_KEYS}"))), "{cut_off:?}");
+        }
     }
 }
