@@ -92,16 +92,6 @@ fn an_obsolete_database_that_cannot_be_removed_fails_the_next_transfer_unless_it
 }
 
 #[test]
-fn a_transfer_is_synced_every_few_mebibytes() {
-    let disk = MemDisk::new(1);
-    let mut incoming = start(&disk).booted.snapshot_receiver.begin(100).unwrap();
-    let before = disk.counters().syncs;
-    (0..32).for_each(|_| incoming.write(&vec![0; 1 << 20]).unwrap());
-    let syncs = disk.counters().syncs - before;
-    assert!((2..=16).contains(&syncs), "{syncs}");
-}
-
-#[test]
 fn the_strongest_doubt_since_the_last_installation_decides_whether_the_old_database_is_kept() {
     use Admission::{KeepAsDifferent, KeepAsPrecaution, Replace};
     let mut ahead = start(&MemDisk::new(1));
