@@ -12,15 +12,17 @@
 #![expect(unsafe_code, reason = "aws-lc-rs has no interface for its source of entropy")]
 
 use std::ffi::{c_int, c_void};
+use std::sync::Once;
 
 // Both are named so that they are linked, in the versions that the manifest fixes.
 use aws_lc_rs as _;
 use aws_lc_sys as _;
 
-/// Call it at the start of `main`. A thread that has already used random numbers keeps the source that it had.
+/// Call it before the first use of random numbers. A thread that has already used some keeps the source that it had.
 pub fn use_kernel() {
+    static REPLACED: Once = Once::new();
     // SAFETY: `KERNEL` has the layout that this version of AWS-LC expects, and it is static.
-    unsafe { override_methods(&KERNEL) }
+    REPLACED.call_once(|| unsafe { override_methods(&KERNEL) });
 }
 
 /// AWS-LC's `CTR_DRBG_ENTROPY_LEN`.

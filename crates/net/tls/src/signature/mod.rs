@@ -24,6 +24,8 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 /// A client sends key shares for X25519MLKEM768 and for P-384, so servers without ML-KEM need no further round trip.
 /// The other hybrids come last, because rustls would otherwise take SecP384r1MLKEM1024 for the classical one.
 pub fn provider() -> CryptoProvider {
+    // For programs that use the crate `client`, whose `main` knows nothing of this.
+    entropy::use_kernel();
     let kx_groups = vec![X25519MLKEM768, SECP384R1, X25519, SECP256R1, SECP256R1MLKEM768, SECP384R1MLKEM1024];
     CryptoProvider { kx_groups, ..default_provider() }
 }
