@@ -3,6 +3,7 @@
 mod choice;
 mod comparison;
 mod cut_off;
+mod gateway;
 mod leasing;
 mod links;
 mod memory;

@@ -8,6 +8,7 @@ pub mod errno;
 pub mod file;
 pub mod file_system;
 pub mod memory;
+pub mod pipe;
 pub mod process;
 pub mod sampling;
 pub mod signal;

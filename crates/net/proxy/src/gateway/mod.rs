@@ -4,6 +4,8 @@
 //! are retried every [`Options::retry_delay`], and also for a new connection if no active endpoint is left. So a
 //! cluster that comes back serves the first connection.
 
+mod relay;
+
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +13,8 @@ use std::time::Duration;
 
 use nonpoison::Mutex;
 use tokio::net::{TcpListener, TcpStream};
+
+use self::relay::Relay;
 
 /// The timeout for connecting to an endpoint.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,10 +56,11 @@ struct LoadBalancer {
 /// Accepts and forwards connections until the future is dropped.
 pub async fn serve(listener: TcpListener, options: Options) {
     let balancer = Arc::new(LoadBalancer::new(options.endpoints));
+    let relay = Arc::<Relay>::default();
     let accept = async {
         loop {
             match listener.accept().await {
-                Ok((incoming, _)) => drop(tokio::spawn(forward(balancer.clone(), incoming))),
+                Ok((incoming, _)) => drop(tokio::spawn(forward(balancer.clone(), relay.clone(), incoming))),
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
@@ -66,13 +71,13 @@ pub async fn serve(listener: TcpListener, options: Options) {
     tokio::join!(accept, balancer.retry_inactive(options.retry_delay));
 }
 
-async fn forward(balancer: Arc<LoadBalancer>, mut incoming: TcpStream) {
+async fn forward(balancer: Arc<LoadBalancer>, relay: Arc<Relay>, mut incoming: TcpStream) {
     let Some(mut outgoing) = balancer.connect().await else { return };
     // Nagle's algorithm would delay small messages.
     let configured = incoming.set_nodelay(true).and_then(|()| outgoing.set_nodelay(true));
     if configured.is_ok() {
         // After an error, both connections are closed, so both sides notice it.
-        let _ended = tokio::io::copy_bidirectional(&mut incoming, &mut outgoing).await;
+        let _ended = relay.run(&mut incoming, &mut outgoing).await;
     }
 }
 
