@@ -50,6 +50,7 @@ pub(crate) fn open(options: StateOptions, reason: OpenReason) -> Result<State> {
         checksums_path: options.checksums_path.clone(),
         index_path: options.index_path.clone(),
         index_changes_min: options.index_changes_min,
+        loads_keys: options.loads_keys,
         ..Options::default()
     };
     if reason == OpenReason::Snapshot {

@@ -1,8 +1,10 @@
 //! Offline information about a database file.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use disk::{Disk, Open};
 use mvcc::{Bucket, HashKv, HashRule, MetaKey, Revision};
 use proto::mvccpb::KeyValue;
@@ -70,15 +72,15 @@ pub fn status(disk: Arc<dyn Disk>, path: &Path) -> Result<FileStatus, ToolError>
 
 fn walk_bucket(name: &[u8], bucket: &bolt::Bucket, status: &mut FileStatus) -> Result<(), ToolError> {
     status.hash = crc32c::crc32c_append(status.hash, name);
-    let mut alive = std::collections::HashSet::new();
-    let mut cursor = bucket.cursor();
+    let mut alive = HashSet::new();
+    let mut cursor = bucket.cursor().with_readahead();
     let mut pair = cursor.first()?;
     while let Some((key, value)) = pair {
         status.hash = crc32c::crc32c_append(status.hash, &key);
         status.hash = crc32c::crc32c_append(status.hash, &value);
         status.total_pairs += 1;
         if name == Bucket::Key.name().as_bytes() {
-            walk_record(&key, &value, &mut alive, status)?;
+            walk_record(&key, value, &mut alive, status)?;
         } else if name == Bucket::Meta.name().as_bytes() && key == MetaKey::StorageVersion.bytes() {
             status.version = String::from_utf8_lossy(&value).into_owned();
         }
@@ -90,8 +92,8 @@ fn walk_bucket(name: &[u8], bucket: &bolt::Bucket, status: &mut FileStatus) -> R
 
 fn walk_record(
     key: &[u8],
-    value: &[u8],
-    alive: &mut std::collections::HashSet<bytes::Bytes>,
+    value: Bytes,
+    alive: &mut HashSet<Box<[u8]>>,
     status: &mut FileStatus,
 ) -> Result<(), ToolError> {
     let corrupt = |what: String| mvcc::Error::Corrupt { bucket: Bucket::Key.name(), what };
@@ -100,9 +102,10 @@ fn walk_record(
     status.revision = revision.main;
     let kv = <KeyValue as prost::Message>::decode(value).map_err(|error| corrupt(error.to_string()))?;
     if mark == b"t" {
-        alive.remove(&kv.key);
+        alive.remove(&kv.key[..]);
     } else {
-        alive.insert(kv.key);
+        // A copy, because the key would keep its pages in memory.
+        alive.insert(kv.key[..].into());
     }
     Ok(())
 }

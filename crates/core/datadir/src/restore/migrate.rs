@@ -43,7 +43,7 @@ pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: boo
     let target = target.minor_line();
     let dir = MemberDir::new(data_dir, None);
     let checksums_path = checksums_to_update(&disk, &dir);
-    let mut store = open_store(&disk, &dir.db(), Options { checksums_path, ..Options::default() })?;
+    let mut store = open_store(&disk, &dir.db(), Options { checksums_path, loads_keys: false, ..Options::default() })?;
     let from = version_of(&store, &dir.db())?;
     let is_known = (Version::V3_5..=Version::V3_7).contains(&target);
     if !force && !is_known {
@@ -79,7 +79,8 @@ pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: boo
 
 /// Makes a database without a log one that the release `target` can restore. Returns its length.
 pub fn convert_database(disk: &Arc<dyn Disk>, path: &Path, target: Version) -> Result<u64, ToolError> {
-    let mut store = open_store(disk, path, Options { write_term: target >= Version::V3_5, ..Options::default() })?;
+    let options = Options { write_term: target >= Version::V3_5, loads_keys: false, ..Options::default() };
+    let mut store = open_store(disk, path, options)?;
     store.migrate_storage((target >= Version::V3_6).then(|| target.minor_line().to_string()).as_deref());
     let mut edit = store.offline();
     // The new cluster decides its own version.

@@ -41,13 +41,14 @@ pub(super) fn open_store(disk: &Arc<dyn Disk>, path: &Path, options: mvcc::Optio
     })
 }
 
-/// Changes a database outside any entry, and commits that.
+/// Changes a database outside any entry, and commits that. The store shows no keys.
 pub(super) fn edit_store<T>(
     disk: &Arc<dyn Disk>,
     path: &Path,
     edit: impl FnOnce(&mut Store) -> mvcc::Result<T>,
 ) -> Result<T, ToolError> {
-    let options = mvcc::Options { write_term: has_term_key(disk, path)?, ..mvcc::Options::default() };
+    let options =
+        mvcc::Options { write_term: has_term_key(disk, path)?, loads_keys: false, ..mvcc::Options::default() };
     let mut store = open_store(disk, path, options)?;
     let result = edit(&mut store)?;
     if let Some(job) = store.seal(u64::MAX) {

@@ -208,8 +208,9 @@ fn write_log(
     let conf_state =
         ConfState { voters: initial_members.iter().map(|member| member.id).collect(), ..ConfState::default() };
     let EntryId { term, index } = last;
-    let mut state_options = StateOptions::new(disk.clone(), dir.db(), own);
-    state_options.v2_snapshot = Some(V2Snapshot { index, term, json: bytes::Bytes::new() });
+    let v2_snapshot = Some(V2Snapshot { index, term, json: bytes::Bytes::new() });
+    let state_options =
+        StateOptions { v2_snapshot, loads_keys: false, ..StateOptions::new(disk.clone(), dir.db(), own) };
     let data = State::open(state_options)?.snapshot_json();
     let metadata = SnapshotMetadata { conf_state: Some(conf_state.clone()), index, term };
     SnapFiles::new(disk.clone(), &dir.snap()).save(&Snapshot { data, metadata: Some(metadata) })?;

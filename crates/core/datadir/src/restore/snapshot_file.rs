@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use disk::{Disk, File, Open};
-use sha2::{Digest, Sha256};
 
 use super::companions::checksums_of;
 use super::lag::member_with_log;
@@ -126,15 +126,15 @@ impl<'a> SnapshotFile<'a> {
         bytes: u64,
         mut on_piece: impl FnMut(u64, &[u8]) -> Result<(), ToolError>,
     ) -> Result<Vec<u8>, ToolError> {
-        let mut hash = Sha256::new();
+        let mut hash = Context::new(&SHA256);
         let mut buffer = vec![0; PIECE_BYTES as usize];
         for offset in (0..bytes).step_by(PIECE_BYTES as usize) {
             let piece = &mut buffer[..(bytes - offset).min(PIECE_BYTES) as usize];
             self.file.read_exact_at(offset, piece).map_err(io_error("cannot read", self.path))?;
-            hash.update(&*piece);
+            hash.update(piece);
             on_piece(offset, piece)?;
         }
-        Ok(hash.finalize().to_vec())
+        Ok(hash.finish().as_ref().to_vec())
     }
 }
 

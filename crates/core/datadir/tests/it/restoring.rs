@@ -81,6 +81,22 @@ fn a_wrong_hash_is_ignored_only_on_request() {
 }
 
 #[test]
+fn a_record_that_a_start_would_refuse_fails_the_restore() {
+    let revision = mvcc::Revision::first_of(3).to_bytes();
+    for (key, record) in [(&revision[..], &b"\x0a\x09a"[..]), (b"no revision", b"\x0a\x01a")] {
+        let disk = empty_dir();
+        write(&disk, DB, &five_entries().snapshot().1);
+        edit_database(&disk, |tx| tx.put(b"key", key.to_vec().into(), record.to_vec().into()).unwrap());
+        let bytes = read(&disk, DB);
+        write(&disk, "/saved", &[&bytes[..], &Sha256::digest(&bytes)].concat());
+        let refusal = restore(&options(&disk, "/saved")).unwrap_err().to_string();
+        let at_start = State::open(StateOptions::new(shared(&disk), DB, 1)).err().unwrap();
+        assert_eq!(refusal, at_start.to_string());
+        assert!(!disk.exists(Path::new("/new")).unwrap());
+    }
+}
+
+#[test]
 fn a_database_of_3_4_stays_without_a_term() {
     for (release, term) in [(Version::V3_4, 0), (Version::V3_5, 1)] {
         let disk = save(&five_entries().of_release(release));

@@ -199,6 +199,7 @@ impl Store {
     /// Like [`Store::sweep`], and also ends after about `bytes_max` bytes of records. After an error, the sweep of that
     /// compaction is abandoned, and the next compaction or start completes it.
     pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
+        assert!(self.options.loads_keys, "without the keys, a sweep would keep no record");
         if self.sweep_awaits_commit() {
             return Ok(SweepProgress::More);
         }

@@ -31,6 +31,7 @@ impl Store {
     /// Opens the file, creates it and its buckets if absent, and loads the index. [`Store::sweep`] resumes a
     /// compaction that was scheduled but not finished.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
+        assert!(options.loads_keys || options.index_path.is_none(), "the key index file would get no keys");
         let OpenedFile { db, mut loaded, compacted, index_file, note } = open_file(&disk, path, &options)?;
         let file = FileView::pin(&db)?;
         let scheduled = file.meta_revision(MetaKey::ScheduledCompact)?;
@@ -111,7 +112,7 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
         Some(Saved { free, keys, compacted, file: current }) => {
             ((file.resume(&free)?, keys), Some(compacted), Some(current))
         }
-        None => match rebuild::while_opening(file, needs_checksums.then_some(&mut note)) {
+        None => match rebuild::while_opening(file, needs_checksums.then_some(&mut note), options.loads_keys) {
             Err(error) if error.is_damage() && stored.is_some() => {
                 let file = bolt::LockedFile::open(disk, path, bolt_options)?;
                 // The first error names the damaged page.

@@ -89,6 +89,7 @@ impl Store {
 
     /// Begins the transaction of an entry. Its index must be greater than that of [`Store::applied`].
     pub fn begin(&mut self, entry: EntryId) -> Txn<'_> {
+        assert!(self.options.loads_keys, "entry {entry:?} would find no keys");
         let applied = self.image.applied;
         assert!(entry.index > applied.index, "entry {entry:?} must be after the applied entry {applied:?}");
         Txn::new(self, entry)

@@ -25,6 +25,9 @@ pub struct Options {
     pub write_term: bool,
     /// Opens an existing file under a shared lock and never changes it, for the offline tools.
     pub read_only: bool,
+    /// Building the key index is most of the work of opening a large file. Without it, each record is still checked,
+    /// but the store shows no keys, and can neither apply entries nor sweep. That is enough for [`crate::Store::offline`].
+    pub loads_keys: bool,
     /// Where the commits keep the checksums of the pages. Without it, only the structure of the file is checked.
     pub checksums_path: Option<PathBuf>,
     /// Where the commits keep the key index for the next start.
@@ -41,6 +44,7 @@ impl Default for Options {
             frozen_max: 1,
             write_term: true,
             read_only: false,
+            loads_keys: true,
             checksums_path: None,
             index_path: None,
             index_changes_min: INDEX_CHANGES_MIN_DEFAULT,

@@ -23,14 +23,19 @@ pub(super) struct LoadedKeys {
 }
 
 /// Opens the file for writing and reads the records in the same pass. Adds them to `note` if there is one, which needs
-/// their whole values.
-pub(super) fn while_opening(file: LockedFile, mut note: Option<&mut Note>) -> Result<(Db, LoadedKeys)> {
+/// their whole values. `loads_keys` is that of [`crate::Options`].
+pub(super) fn while_opening(
+    file: LockedFile,
+    mut note: Option<&mut Note>,
+    loads_keys: bool,
+) -> Result<(Db, LoadedKeys)> {
     let mut builder = IndexBuilder::default();
     let mut add = |pair: &ScannedPair<'_>| {
         if let Some(note) = &mut note {
             note.add(RecordKey::from_bytes(pair.key())?, &pair.read_value()?);
         }
-        builder.add_record(pair.key(), &decode_sparse(pair)?)
+        let kv = decode_sparse(pair)?;
+        if loads_keys { builder.add_record(pair.key(), &kv) } else { RecordKey::from_bytes(pair.key()).map(drop) }
     };
     let mut outcome = Ok(());
     let db = file.scan(Bucket::Key.name().as_bytes(), &mut |pair| {
