@@ -100,6 +100,7 @@ impl Page {
         u32_at(&self.bytes, HEADER + i * ELEMENT)
     }
 
+    #[inline]
     pub(crate) fn is_bucket(&self, i: usize) -> bool {
         self.is_leaf() && self.flags(i) & BUCKET_VALUE != 0
     }

@@ -83,6 +83,21 @@ impl Cursor {
         self.skip_empty_leaves(Direction::Forward)
     }
 
+    /// Visits the current pair and all later ones, and leaves the cursor without a position. For small pairs, that takes a
+    /// fraction of the time of [`Cursor::next`], which counts references to each.
+    pub fn visit_rest<E: From<Error>>(
+        &mut self,
+        mut visit: impl FnMut(&[u8], &[u8]) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        while let Some((leaf, position)) = self.path.last_mut() {
+            for i in std::mem::replace(position, leaf.count())..leaf.count() {
+                visit(leaf.key(i), if leaf.is_bucket(i) { &[] } else { &leaf.bytes()[leaf.value_range(i)] })?;
+            }
+            self.skip_empty_leaves(Direction::Forward)?;
+        }
+        Ok(())
+    }
+
     /// Whether the current position is a nested bucket.
     pub fn is_bucket(&self) -> bool {
         self.path.last().is_some_and(|(page, i)| *i < page.count() && page.is_bucket(*i))

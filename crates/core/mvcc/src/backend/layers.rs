@@ -58,6 +58,22 @@ impl Layers {
         RecordScan::new(self.clone(), from, end)
     }
 
+    /// Visits all records of the `key` bucket in revision order, each with its encoded key.
+    pub fn visit_records(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<()> {
+        if let Some(mut cursor) = self.file.cursor(Bucket::Key).map(bolt::Cursor::with_readahead) {
+            cursor.first()?;
+            cursor.visit_rest(|key, value| -> Result<()> {
+                if !self.is_swept(RecordKey::from_bytes(key)?) {
+                    visit(key, value);
+                }
+                Ok(())
+            })?;
+        }
+        let Some(first) = self.first_unwritten() else { return Ok(()) };
+        self.records(first, Revision::first_of(i64::MAX))
+            .try_for_each(|record| record.map(|(key, value)| visit(key.to_bytes().as_slice(), &value)))
+    }
+
     /// A raw pair of any bucket except `key`.
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>> {
         for overlay in self.overlays() {

@@ -1,9 +1,10 @@
 //! Hashes that members compare with each other: CRC-32C over names, keys and values.
 
 use std::collections::BTreeMap;
+use std::io::{self, BufWriter, Write};
 
 use bytes::Bytes;
-use crc32c::{crc32c, crc32c_append};
+use crc32c::{Crc32cWriter, crc32c, crc32c_append};
 
 use crate::backend::{Bucket, MetaKey};
 use crate::error::Result;
@@ -209,12 +210,14 @@ pub(super) fn hash(image: &Image, rule: HashRule) -> Result<u32> {
     Ok(crc)
 }
 
-fn hash_records(image: &Image, mut crc: u32) -> Result<u32> {
-    for record in image.layers.records(Revision::default(), Revision::first_of(i64::MAX)) {
-        let (key, value) = record?;
-        crc = crc32c_append(crc32c_append(crc, key.to_bytes().as_slice()), &value);
-    }
-    Ok(crc)
+fn hash_records(image: &Image, crc: u32) -> Result<u32> {
+    const CANNOT_FAIL: &str = "a sink takes all bytes";
+    // The checksum of a few bytes takes longer than their copy.
+    let mut hasher = BufWriter::new(Crc32cWriter::new_with_seed(io::sink(), crc));
+    let mut append = |bytes: &[u8]| hasher.write_all(bytes).expect(CANNOT_FAIL);
+    image.layers.visit_records(|key, value| [key, value].into_iter().for_each(&mut append))?;
+    hasher.flush().expect(CANNOT_FAIL);
+    Ok(hasher.get_ref().crc32c())
 }
 
 /// The `meta` bucket as a commit now would write it.
