@@ -124,10 +124,12 @@ impl TreeView {
     /// The children in order of name. Skips their subtrees.
     pub(super) fn children(&self, key: &Key) -> impl Iterator<Item = (&Key, &Node)> {
         let end = key.after();
-        let mut from = key.below();
+        let mut rest = self.span(&key.below(), &end);
         std::iter::from_fn(move || {
-            let (child, node) = self.span(&from, &end).next()?;
-            from = child.after();
+            let (child, node) = rest.next()?;
+            if node.is_directory() {
+                rest = self.span(&child.after(), &end);
+            }
             Some((child, node))
         })
     }

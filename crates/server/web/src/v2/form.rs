@@ -115,12 +115,9 @@ fn read_pair(pair: &[u8]) -> Result<(String, Vec<u8>), FormError> {
 
 /// The first invalid escape, cut to three bytes, as in Go's error text. Empty if there is none.
 pub(super) fn bad_escape(text: &[u8]) -> &[u8] {
-    let is_bad = |at: &usize| {
-        let digits = text[*at..].get(1..3);
-        text[*at] == b'%' && !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
-    };
+    let has_digits = |at: usize| text[at..].get(1..3).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
     // Hexadecimal digits are never `%`, so the search can't start inside an escape.
-    let at = (0..text.len()).find(is_bad).unwrap_or(text.len());
+    let at = (0..text.len()).find(|at| text[*at] == b'%' && !has_digits(*at)).unwrap_or(text.len());
     &text[at..text.len().min(at + 3)]
 }
 

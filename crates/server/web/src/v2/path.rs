@@ -31,6 +31,9 @@ pub(crate) fn classify(uri: &Uri) -> RequestPath {
 /// Decodes `%xx`, and with `plus` also `+`, as in queries and forms. `None` if an escape is invalid.
 pub(super) fn unescape(text: &[u8], plus: bool) -> Option<Vec<u8>> {
     let spaced: Vec<u8> = text.iter().map(|&byte| if plus && byte == b'+' { b' ' } else { byte }).collect();
+    if !text.contains(&b'%') {
+        return Some(spaced);
+    }
     bad_escape(text).is_empty().then(|| percent_decode(&spaced).collect())
 }
 

@@ -1,69 +1,49 @@
 //! A JSON writer with the same output as Go's encoder, so that files and responses are identical byte for byte.
 
+use std::fmt::Write as _;
+
 /// Builds JSON text.
 #[derive(Default)]
 pub(in crate::v2) struct JsonWriter {
-    out: Vec<u8>,
+    out: String,
 }
 
 impl JsonWriter {
     pub(in crate::v2) fn into_bytes(self) -> Vec<u8> {
-        self.out
+        self.out.into_bytes()
     }
 
     pub(in crate::v2) fn len(&self) -> usize {
         self.out.len()
     }
 
-    /// Takes the text so far, except its last byte, on which the next comma depends.
+    /// Takes the text so far, except its last character, on which the next comma depends.
     pub(in crate::v2) fn take_piece(&mut self) -> Vec<u8> {
-        let last = Vec::from_iter(self.out.pop());
-        std::mem::replace(&mut self.out, last)
+        let last = String::from_iter(self.out.pop());
+        std::mem::replace(&mut self.out, last).into_bytes()
     }
 
     /// Appends text that is already valid JSON.
     pub(in crate::v2) fn raw(&mut self, text: &str) {
-        self.out.extend_from_slice(text.as_bytes());
+        self.out.push_str(text);
     }
 
     /// Appends the name of an object member, with a comma if needed.
     pub(in crate::v2) fn name(&mut self, name: &str) {
-        let comma = self.out.last().is_some_and(|c| *c != b'{');
+        let comma = !self.out.is_empty() && !self.out.ends_with('{');
         self.raw(if comma { ",\"" } else { "\"" });
         self.raw(name);
         self.raw("\":");
     }
 
     pub(in crate::v2) fn number(&mut self, n: impl std::fmt::Display) {
-        self.raw(&n.to_string());
+        write!(self.out, "{n}").expect("a string takes any text");
     }
 
     /// Appends a string. Like Go, also escapes `<`, `>`, `&`, U+2028 and U+2029.
     pub(in crate::v2) fn string(&mut self, text: &str) {
-        self.out.push(b'"');
-        let mut copied = 0;
-        for (at, c) in text.char_indices() {
-            if !needs_escape(c) {
-                continue;
-            }
-            self.raw(&text[copied..at]);
-            copied = at + c.len_utf8();
-            match c {
-                '"' => self.raw("\\\""),
-                '\\' => self.raw("\\\\"),
-                '\n' => self.raw("\\n"),
-                '\r' => self.raw("\\r"),
-                '\t' => self.raw("\\t"),
-                c => self.raw(&format!("\\u{:04x}", u32::from(c))),
-            }
-        }
-        self.raw(&text[copied..]);
-        self.out.push(b'"');
+        gotext::push_json_string(&mut self.out, text, gotext::is_unsafe_in_html);
     }
-}
-
-fn needs_escape(c: char) -> bool {
-    matches!(c, '"' | '\\' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}') || c < ' '
 }
 
 #[cfg(test)]
