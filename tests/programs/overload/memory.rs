@@ -104,6 +104,28 @@ async fn responses_larger_than_the_budget_arrive_complete() {
 }
 
 #[tokio::test]
+async fn a_transaction_of_small_large_and_sorted_reads_has_each_result_in_its_place() {
+    let (server, _scratch) = start("mixed", &[BUDGET_FLAG]).await;
+    let user = User::of(&server, Caller::default()).await;
+    let pairs = fill(&user).await;
+    let read = |number: usize| match number % 40 {
+        7 => range_request("k01", "k03"),
+        9 => RangeRequest { sort_target: SortTarget::Value as i32, limit: 1, ..range_request("k05", "k06") },
+        10..14 => range_request("absent", ""),
+        _ => range_request(&pairs[number].0, ""),
+    };
+    let txn = user.txn((0..KEYS).map(|number| Request::RequestRange(read(number)))).await.expect("a transaction");
+    assert_eq!(txn.responses.len(), KEYS);
+    for (number, op) in txn.responses.into_iter().enumerate() {
+        let Some(Response::ResponseRange(within)) = op.response else { panic!("no range") };
+        let alone = user.kv.clone().range(read(number)).await.expect("a range").into_inner();
+        assert!(RangeResponse { header: alone.header, ..within } == alone, "operation {number}");
+    }
+    metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes == 0.0).await;
+    server.stop();
+}
+
+#[tokio::test]
 async fn a_large_write_and_its_event_have_all_previous_values() {
     let (server, _scratch) = start("previous", &[BUDGET_FLAG]).await;
     let user = User::of(&server, Caller::default()).await;

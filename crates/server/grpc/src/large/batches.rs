@@ -67,6 +67,16 @@ impl Part {
         }
     }
 
+    /// The length of a part that is so quickly read that it may share a batch with its neighbours.
+    fn short_len(&self) -> Option<usize> {
+        let len = match self {
+            Part::Encoded(bytes) => bytes.len(),
+            Part::Listed(list) if !list.query.visits_all_keys() => list.encoded_len,
+            Part::Listed(_) | Part::Open { .. } | Part::Events(_) => return None,
+        };
+        (len <= SMALL_BATCH_BYTES).then_some(len)
+    }
+
     fn move_to(&mut self, newer: &View) -> bool {
         match self {
             Part::Encoded(_) => true,
@@ -125,7 +135,10 @@ impl Batches {
 
     /// What has to be reserved before anything is read; `None` if that was done.
     pub fn missing_memory(&self) -> Option<usize> {
-        self.memory.is_none().then(|| self.parts.iter().map(Part::memory).max().unwrap_or(0))
+        self.memory.is_none().then(|| {
+            let for_short_parts = self.parts.iter().filter_map(Part::short_len).sum::<usize>().min(SMALL_BATCH_BYTES);
+            self.parts.iter().map(Part::memory).fold(for_short_parts, usize::max)
+        })
     }
 
     pub fn set_memory(&mut self, memory: Charge) {
@@ -176,7 +189,10 @@ impl Batches {
     /// Reads the next batch, which blocks. It is a large one if few ranges are open and there is plenty of memory.
     pub fn read(&mut self) -> mvcc::Result<()> {
         self.whole_batch = Bytes::new();
-        let part = self.parts.pop_front().expect("invariant: it must read");
+        let part = match self.read_short_parts()? {
+            Some(bytes) => Part::Encoded(bytes),
+            None => self.parts.pop_front().expect("invariant: it must read"),
+        };
         let (batch, mut extra, rest) = match part {
             Part::Encoded(bytes) => (bytes, self.account().response(), None),
             Part::Listed(list) => self.read_keys(Box::new(list.open()?), list.encoded_len, list.may_move())?,
@@ -197,6 +213,26 @@ impl Batches {
         self.batch = Arc::new(extra).attach(reserved.attach(batch));
         self.whole_batch.clone_from(&self.batch);
         Ok(())
+    }
+
+    /// Reads as many of the first parts as fit into a small batch, because each batch costs two switches of threads.
+    fn read_short_parts(&mut self) -> mvcc::Result<Option<Bytes>> {
+        let ends = self.parts.iter().map_while(Part::short_len).scan(0, |end, len| {
+            *end += len;
+            Some(*end)
+        });
+        let Some((last, len)) = ends.take_while(|end| *end <= SMALL_BATCH_BYTES).enumerate().last() else {
+            return Ok(None);
+        };
+        let mut batch = Vec::with_capacity(len);
+        for part in self.parts.drain(..=last) {
+            match part {
+                Part::Encoded(bytes) => batch.extend_from_slice(&bytes),
+                Part::Listed(list) => list.open()?.append_fields(&mut batch)?,
+                Part::Open { .. } | Part::Events(_) => unreachable!("these parts are never short"),
+            }
+        }
+        Ok(Some(batch.into()))
     }
 
     /// Returns a batch, the charge for reading ahead, and what is left.
