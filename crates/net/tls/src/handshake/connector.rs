@@ -10,7 +10,7 @@ use std::sync::Arc;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio_rustls::TlsConnector;
 
 use super::acceptor::rules;
@@ -25,8 +25,12 @@ use crate::signature;
 use crate::verification::chain::Purpose;
 use crate::verification::verifier::{HANDSHAKE_INFO, HandshakeInfo, ServerVerifier};
 
+/// rustls reads 4 KiB at a time, which would cost a system call for each piece of a large response. Listeners don't read
+/// ahead, because they may have very many connections.
+const READ_BUFFER_BYTES: usize = 64 << 10;
+
 /// The client side of a TLS connection.
-pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
+pub type ClientStream<S> = tokio_rustls::client::TlsStream<BufReader<S>>;
 
 /// The reason why a handshake failed, in Go's format.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -156,6 +160,7 @@ impl Connector {
     {
         self.shared.reloader.refresh().await;
         let (host, name) = self.name(host)?;
+        let io = BufReader::with_capacity(READ_BUFFER_BYTES, io);
         HANDSHAKE_INFO
             .scope(RefCell::new(HandshakeInfo { host: Some(host), ..HandshakeInfo::default() }), async {
                 self.shared.connector.connect(name, io).await.map_err(|failure| {
@@ -183,7 +188,7 @@ impl Connector {
         if let Some((open, began)) = open {
             let (io, connection) = stream.get_mut();
             let chain = connection.peer_certificates().unwrap_or_default().to_vec();
-            open.add(io, chain, began, &self.shared.reloader).map_err(|refusal| {
+            open.add(io.get_mut(), chain, began, &self.shared.reloader).map_err(|refusal| {
                 let text = go_errors::cert_error_text(&refusal);
                 io::Error::new(
                     io::ErrorKind::InvalidData,
