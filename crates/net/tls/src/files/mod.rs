@@ -7,6 +7,8 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use nonpoison::Mutex;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -19,6 +21,8 @@ use crate::verification::chain::Roots;
 
 /// The largest accepted file. Bundles of authorities are much smaller.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// How many pairs [`check_pair`] remembers. That is more than a member has.
+const VALID_PAIRS_MAX: usize = 16;
 
 fn read_file(path: &Path) -> Result<Vec<u8>, SetupError> {
     let found = std::fs::metadata(path).map_err(|failure| SetupError::io("open", path, &failure))?;
@@ -30,15 +34,20 @@ fn read_file(path: &Path) -> Result<Vec<u8>, SetupError> {
 
 /// Loads a certificate with its intermediates and its key.
 pub(crate) fn load_identity(cert: &Path, key: &Path) -> Result<CertifiedKey, SetupError> {
-    let (cert_text, key_text) = (read_file(cert)?, read_file(key)?);
-    let blocks = pem::blocks(&cert_text);
+    parse_identity((cert, &read_file(cert)?), (key, &read_file(key)?))
+}
+
+/// Each file is given by its path and its content.
+fn parse_identity(
+    (cert, cert_text): (&Path, &[u8]),
+    (key, key_text): (&Path, &[u8]),
+) -> Result<CertifiedKey, SetupError> {
+    let blocks = pem::blocks(cert_text);
     let certs = certificates(&blocks);
-    let leaf = certs.first().ok_or_else(|| SetupError(no_certificate(cert, &cert_text, &blocks)))?;
-    let key_blocks = pem::blocks(&key_text);
-    let key_block = key_blocks
-        .iter()
-        .find(|block| block.is_key())
-        .ok_or_else(|| SetupError(no_key(key, &key_text, &key_blocks)))?;
+    let leaf = certs.first().ok_or_else(|| SetupError(no_certificate(cert, cert_text, &blocks)))?;
+    let key_blocks = pem::blocks(key_text);
+    let key_block =
+        key_blocks.iter().find(|block| block.is_key()).ok_or_else(|| SetupError(no_key(key, key_text, &key_blocks)))?;
     let leaf = Certificate::parse(leaf).map_err(|error| SetupError(format!("{}: {error}", cert.display())))?;
     let key = signing_key(key, key_block)?;
     if !is_key_of(&leaf, key.as_ref()) {
@@ -49,7 +58,17 @@ pub(crate) fn load_identity(cert: &Path, key: &Path) -> Result<CertifiedKey, Set
 
 /// Fails unless the files are a certificate and its key.
 pub fn check_pair(cert: &Path, key: &Path) -> Result<(), SetupError> {
-    load_identity(cert, key).map(drop)
+    // Each scrape of the metrics checks the same files, and the check of an RSA key takes milliseconds.
+    static VALID_PAIRS: Mutex<Vec<[Vec<u8>; 2]>> = Mutex::new(Vec::new());
+    let (cert_text, key_text) = (read_file(cert)?, read_file(key)?);
+    let hashes = [&cert_text, &key_text].map(|text| digest(&SHA256, text).as_ref().to_vec());
+    if !VALID_PAIRS.lock().contains(&hashes) {
+        parse_identity((cert, &cert_text), (key, &key_text))?;
+        let mut valid_pairs = VALID_PAIRS.lock();
+        valid_pairs.insert(0, hashes);
+        valid_pairs.truncate(VALID_PAIRS_MAX);
+    }
+    Ok(())
 }
 
 /// Whether both files contain the expected PEM blocks. A crash can leave them empty or truncated.
@@ -220,6 +239,24 @@ mod tests {
         use base64::Engine;
         let data = base64::engine::general_purpose::STANDARD.encode(der);
         format!("-----BEGIN {label}-----\n{data}\n-----END {label}-----\n")
+    }
+
+    #[test]
+    fn a_valid_pair_fails_its_next_check_if_either_file_is_replaced() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [(cert, key), (other_cert, other_key)] = dirs
+            .each_ref()
+            .map(|dir| self_signed::self_signed(dir.path(), &["h".to_owned()], 1, &[Purpose::Server]).unwrap());
+        check_pair(&other_cert, &other_key).unwrap();
+        for (own, other) in [(&cert, &other_cert), (&key, &other_key)] {
+            check_pair(&cert, &key).unwrap();
+            let before = fs::read(own).unwrap();
+            fs::copy(other, own).unwrap();
+            for _ in 0..2 {
+                assert_eq!(check_pair(&cert, &key).unwrap_err().0, "tls: private key does not match public key");
+            }
+            fs::write(own, before).unwrap();
+        }
     }
 
     #[test]
