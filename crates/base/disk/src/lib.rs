@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use mem::{Counters, Fault, MemDisk, Operation, SECTOR};
+pub use os::file::DIRECT_ALIGNMENT as UNCACHED_ALIGNMENT;
 pub use real::RealDisk;
 pub use replace::{replace_file, write_and_rename};
 
@@ -126,6 +127,7 @@ pub trait File: Send + Sync {
     fn try_lock(&self, lock: Lock) -> io::Result<bool>;
 
     /// Like [`File::read_at`], but reads from the device even if the operating system has a copy, where that is possible.
+    /// It is cheapest for whole blocks of [`UNCACHED_ALIGNMENT`], in the file and in memory.
     fn read_uncached_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         self.read_at(offset, buf)
     }

@@ -23,7 +23,7 @@ impl Disk for RealDisk {
             Open::Create { mode } => options.write(true).create(true).mode(mode),
             Open::CreateNew { mode } => options.write(true).create_new(true).mode(mode),
         };
-        Ok(Arc::new(RealFile { file: options.open(path)?, scattered: OnceLock::new() }))
+        Ok(Arc::new(RealFile { file: options.open(path)?, scattered: OnceLock::new(), direct: OnceLock::new() }))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
@@ -96,6 +96,8 @@ struct RealFile {
     file: fs::File,
     /// The same file without readahead, once that was needed. `None` if it could not be opened, which only costs reads.
     scattered: OnceLock<Option<fs::File>>,
+    /// The same file without the page cache, once that was needed.
+    direct: OnceLock<fs::File>,
 }
 
 impl RealFile {
@@ -103,11 +105,19 @@ impl RealFile {
         let scattered = self.scattered.get_or_init(|| os::file::reopen_without_readahead(&self.file).ok());
         scattered.as_ref().unwrap_or(&self.file)
     }
+
+    /// A failure is not remembered, because reads of the cache would hide damage on the device.
+    fn for_direct_reads(&self) -> io::Result<&fs::File> {
+        match self.direct.get() {
+            Some(direct) => Ok(direct),
+            None => os::file::reopen_direct(&self.file).map(|direct| self.direct.get_or_init(|| direct)),
+        }
+    }
 }
 
 impl File for RealFile {
     fn read_uncached_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        match os::file::read_direct(&self.file, offset, buf) {
+        match self.for_direct_reads().and_then(|direct| os::file::read_direct(direct, offset, buf)) {
             Ok(got) if got == buf.len() => Ok(got),
             Err(error) if error.raw_os_error() == Some(os::errno::EIO) => Err(error),
             // The file ends here, or its file system has no direct reads.
@@ -210,6 +220,23 @@ mod tests {
         assert_eq!(RealDisk.metadata(&dir.path().join("x/y")).unwrap().mode, 0o700);
         assert_eq!(RealDisk.list(dir.path()).unwrap(), ["a", "x"]);
         RealDisk.sync_dir(dir.path()).unwrap();
+    }
+
+    #[test]
+    fn uncached_reads_return_the_same_bytes_with_any_alignment() {
+        const BLOCK: usize = crate::UNCACHED_ALIGNMENT;
+        let dir = tempfile::tempdir().unwrap();
+        let (file, bytes) = (create(dir.path(), "a"), Vec::from_iter((0..3 * BLOCK + 100).map(|at| (at % 251) as u8)));
+        file.write_all_at(0, &bytes).unwrap();
+        for offset in [0, 1, BLOCK, 3 * BLOCK] {
+            for (shift, len) in [(0, BLOCK), (0, 4 * BLOCK), (0, 10), (1, BLOCK)] {
+                let mut memory = vec![0; 6 * BLOCK];
+                let start = memory.as_ptr().align_offset(BLOCK) + shift;
+                let got = file.read_uncached_at(offset as u64, &mut memory[start..start + len]).unwrap();
+                let expected = &bytes[offset..bytes.len().min(offset + len)];
+                assert!(memory[start..start + got] == *expected, "{len} bytes from {offset}, shifted by {shift}");
+            }
+        }
     }
 
     #[test]

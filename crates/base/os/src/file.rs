@@ -10,7 +10,7 @@ use rustix::fs::{Advice, FallocateFlags, FlockOperation};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 
 /// `O_DIRECT` needs memory, offsets and lengths that are multiples of the device's block size.
-const DIRECT_ALIGNMENT: usize = 4096;
+pub const DIRECT_ALIGNMENT: usize = 4096;
 /// For one call, Linux fetches no more than the device's readahead, which is at least this by default.
 const PREFETCH_BYTES_MAX: u64 = 128 << 10;
 
@@ -21,10 +21,17 @@ pub fn reopen_without_readahead(file: &File) -> io::Result<File> {
     Ok(file)
 }
 
-/// Reads from the device instead of the page cache. Fails on file systems that can't do that.
+/// Opens the same file for reads from the device instead of the page cache. Fails on file systems that can't do that.
+pub fn reopen_direct(file: &File) -> io::Result<File> {
+    reopen(file, libc::O_DIRECT)
+}
+
+/// Reads a file of [`reopen_direct`]. That needs no copy if offset, address and length have [`DIRECT_ALIGNMENT`].
 pub fn read_direct(file: &File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-    let file = reopen(file, libc::O_DIRECT)?;
     let lead = (offset % DIRECT_ALIGNMENT as u64) as usize;
+    if [lead, buf.as_ptr().addr(), buf.len()].iter().all(|number| number.is_multiple_of(DIRECT_ALIGNMENT)) {
+        return file.read_at(buf, offset);
+    }
     let len = (lead + buf.len()).next_multiple_of(DIRECT_ALIGNMENT);
     let mut memory = vec![0; len + DIRECT_ALIGNMENT];
     let start = memory.as_ptr().align_offset(DIRECT_ALIGNMENT);

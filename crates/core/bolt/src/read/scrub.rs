@@ -1,5 +1,7 @@
 //! Reads the files from the device, to find damage before a request does.
 
+use disk::UNCACHED_ALIGNMENT;
+
 use super::ReadTx;
 use crate::checksums::Damage;
 use crate::error::Result;
@@ -18,8 +20,10 @@ impl ReadTx {
         let page_size = u64::from(self.meta().page_size);
         let first = offset / page_size;
         let end = (first + bytes.div_ceil(page_size)).min(self.meta().high_water);
-        let mut pages = vec![0; (end.saturating_sub(first) * page_size) as usize];
-        self.shared().store.read_any(first, &mut pages, Source::Device, self.txid())?;
+        let len = (end.saturating_sub(first) * page_size) as usize;
+        let mut memory = vec![0; len + UNCACHED_ALIGNMENT];
+        let start = memory.as_ptr().align_offset(UNCACHED_ALIGNMENT);
+        self.shared().store.read_any(first, &mut memory[start..start + len], Source::Device, self.txid())?;
         Ok((end < self.meta().high_water).then_some(end * page_size))
     }
 
