@@ -12,6 +12,7 @@ pub mod history;
 pub mod http;
 pub mod ports;
 pub mod process;
+pub mod production;
 pub mod server;
 mod skip;
 mod temp_dir;
