@@ -3,18 +3,18 @@
 use crate::BoxError;
 use crate::grpc::Connection;
 use crate::link::Link;
+use crate::production::{Production, await_rest};
 use crate::system::Device;
 use crate::usage::Usage;
 use prost::Message;
-use proto::etcdserverpb::{
-    MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
-};
+use proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
 use testkit::cluster::{Address, Member, initial_cluster};
 use testkit::faults::SlowDisk;
+use testkit::production::ClientFiles;
 use testkit::server::Scheme;
 
 /// Given instead of a path, this selects the server of [`crate::echo`].
@@ -27,8 +27,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
 /// With the time of the call itself, a slow sync takes about 2 ms.
 const SLOW_SYNC_PAUSE: Duration = Duration::from_micros(1700);
+pub(crate) const HTTP_FLAG: &str = "--listen-client-http-urls";
 /// For clients, for peers, and with TLS for HTTP clients.
-const PORTS_PER_MEMBER: u16 = 3;
+pub(crate) const PORTS_PER_MEMBER: u16 = 3;
 
 /// A program to measure.
 #[derive(Clone, Debug)]
@@ -49,11 +50,13 @@ pub enum Transport {
     Plain,
     /// On all links, with certificates that the servers generate.
     Tls,
+    /// With mutual TLS, and all else of the [production configuration](testkit::production).
+    Production,
 }
 
 impl Transport {
     fn scheme(self) -> Scheme {
-        if self == Transport::Tls { Scheme::Https } else { Scheme::Http }
+        if self == Transport::Plain { Scheme::Http } else { Scheme::Https }
     }
 
     pub(crate) fn url(self, port: u16) -> String {
@@ -61,7 +64,7 @@ impl Transport {
     }
 
     fn http_url(self, client_port: u16) -> String {
-        self.url(if self == Transport::Tls { client_port + 2 } else { client_port })
+        self.url(if self == Transport::Plain { client_port } else { client_port + 2 })
     }
 }
 
@@ -77,12 +80,16 @@ pub struct Setup {
 }
 
 impl Setup {
+    pub const fn new(members: u16, transport: Transport) -> Setup {
+        Setup { members, transport, round_trip: None, has_device: false }
+    }
+
     pub const fn plain(members: u16) -> Setup {
-        Setup { members, transport: Transport::Plain, round_trip: None, has_device: false }
+        Setup::new(members, Transport::Plain)
     }
 
     pub const fn tls(members: u16) -> Setup {
-        Setup { transport: Transport::Tls, ..Setup::plain(members) }
+        Setup::new(members, Transport::Tls)
     }
 }
 
@@ -96,15 +103,16 @@ pub struct Cluster {
     echo: Option<EchoServer>,
     url: String,
     transport: Transport,
-    /// The time from the start of the processes to the first response.
+    /// The time from the start of the processes until the first member serves, with authentication if the cluster is to have it.
     pub ready_after: Duration,
     links: Vec<Link>,
     pub(crate) device: Option<Device>,
+    production: Option<Production>,
     _scratch: TempDir,
 }
 
 impl Cluster {
-    /// Starts a cluster with this number of members and waits until it serves requests.
+    /// Starts a cluster with this number of members, without TLS or users, and waits until it serves requests.
     pub async fn start(target: &Target, members: u16, port: u16) -> Result<Cluster, BoxError> {
         Cluster::start_with(target, Setup::plain(members), port).await
     }
@@ -113,7 +121,6 @@ impl Cluster {
     pub async fn start_with(target: &Target, setup: Setup, port: u16) -> Result<Cluster, BoxError> {
         let Setup { members, transport, round_trip, has_device } = setup;
         let scratch = TempDir::new(&format!("bench-{port}"));
-        let began = Instant::now();
         let mut cluster = Cluster {
             members: Default::default(),
             echo: None,
@@ -122,6 +129,7 @@ impl Cluster {
             ready_after: Duration::ZERO,
             links: Vec::new(),
             device: has_device.then(|| Device::mount(&scratch.path().join("m0"))).transpose()?,
+            production: (transport == Transport::Production).then(Production::init).transpose()?,
             _scratch: scratch,
         };
         if target.is_echo() {
@@ -142,21 +150,30 @@ impl Cluster {
                 }
                 cluster.members.set_initial_cluster();
             }
-            cluster.members.start_all()?;
+            if let Some(production) = &cluster.production {
+                production.configure(&mut cluster.members)?;
+            }
         }
+        let began = Instant::now();
+        cluster.members.start_all()?;
         cluster.wait(began).await?;
         Ok(cluster)
     }
 
     async fn wait(&mut self, began: Instant) -> Result<(), BoxError> {
-        while !is_serving(&self.url).await {
-            self.members.check_none_ended()?;
-            if began.elapsed() > START_TIMEOUT {
-                return Err(format!("{} does not respond", self.url).into());
-            }
-            tokio::time::sleep(POLL_INTERVAL.max(began.elapsed() / 200)).await;
+        self.wait_until_serving(&self.url.clone(), began).await?;
+        if let Some(production) = &self.production {
+            production.enable_auth(&self.url).await?;
         }
         self.ready_after = began.elapsed();
+        for url in self.urls() {
+            self.wait_until_serving(&url, began).await?;
+        }
+        if self.production.is_some() {
+            // The first request for metrics makes Quorate's members check the stored passwords.
+            self.log_syncs().await?;
+            await_rest(&self.members).await?;
+        }
         while self.members.len() > 1 {
             if let Some(url) = self.leader().await {
                 self.url = url;
@@ -166,6 +183,17 @@ impl Cluster {
                 return Err("no member leads".into());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn wait_until_serving(&mut self, url: &str, began: Instant) -> Result<(), BoxError> {
+        while !is_serving(url).await {
+            self.members.check_none_ended()?;
+            if began.elapsed() > START_TIMEOUT {
+                return Err(format!("{url} does not respond").into());
+            }
+            tokio::time::sleep(POLL_INTERVAL.max(began.elapsed() / 200)).await;
         }
         Ok(())
     }
@@ -229,30 +257,33 @@ impl Cluster {
         let port = first.listen.client_port;
         let scratch = TempDir::new_in(remote_disk.unwrap_or(&std::env::temp_dir()), &format!("bench-{port}-learner"));
         let mut learner = member(1, &first.binary, port, self.transport, scratch.path());
-        learner.join(initial_cluster([first, &learner]));
-        let connection = Connection::open(&self.url).await?;
-        let add = MemberAddRequest { peer_urls: vec![learner.peer_url()], is_learner: true };
-        let added = connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
-        let id = MemberAddResponse::decode(added)?.member.ok_or("no member was added")?.id;
+        match &self.production {
+            Some(production) => production.configure_learner(&mut learner, &self.members)?,
+            None => learner.join(initial_cluster([first, &learner])),
+        }
+        announce(&self.url, &learner).await?;
         let (url, began) = (learner.client_url(), Instant::now());
         learner.start()?;
         if remote_disk.is_some() {
             crate::priority::make_process_idle(learner.pid()?)?;
         }
         // It has joined once it also has the writes that came during the transfer.
-        loop {
+        let id = loop {
             let index =
                 status(&self.url).await.map_err(|why| format!("the leader has ended: {why}"))?.raft_applied_index;
             tokio::time::sleep(100 * POLL_INTERVAL).await;
             // A member that is not ready accepts the connection, but does not answer.
             let answer = tokio::time::timeout(Duration::from_secs(1), status(&url)).await;
-            if matches!(answer, Ok(Ok(status)) if status.raft_applied_index >= index) {
-                break;
+            if let Ok(Ok(status)) = answer
+                && status.raft_applied_index >= index
+            {
+                break status.header.ok_or("the learner's status has no header")?.member_id;
             }
             if !learner.is_running()? || began.elapsed() > START_TIMEOUT {
                 return Err(format!("the learner has not joined:\n{}", learner.tail()).into());
             }
-        }
+        };
+        let connection = Connection::open(&self.url).await?;
         connection.call(&connection.route("/etcdserverpb.Cluster/MemberRemove")?, &MemberRemoveRequest { id }).await?;
         tokio::task::spawn_blocking(move || drop(learner)).await?;
         Ok(scratch)
@@ -268,9 +299,9 @@ impl Cluster {
         self.members.members().map(|member| member.listen.peer_port).collect()
     }
 
-    /// The certificate that the first member has generated for its clients.
-    pub fn certificate(&self) -> Result<PathBuf, BoxError> {
-        Ok(self.first()?.data.join("fixtures/client/cert.pem"))
+    /// What other programs need to connect, if the cluster has the production configuration.
+    pub fn client_files(&self) -> Option<ClientFiles> {
+        self.production.as_ref().map(Production::client_files)
     }
 
     /// The database of the first member.
@@ -353,9 +384,24 @@ pub(crate) fn member(number: u16, binary: &Path, port: u16, transport: Transport
     let (name, port) = (format!("m{number}"), port + PORTS_PER_MEMBER * number);
     let address = Address::loopback(port).with_scheme(transport.scheme());
     let member = Member::new(&name, binary, folder.join(&name), address).with([QUOTA]);
-    // If they share a TLS port, etcd serves gRPC through Go's HTTP server, which costs it up to twice the CPU time.
-    let http_apart = format!("--listen-client-http-urls={}", transport.http_url(port));
-    member.with(["--auto-tls", "--peer-auto-tls", &http_apart].into_iter().filter(|_| transport == Transport::Tls))
+    let tls_flags = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned(), separate_http(&member)];
+    member.with(tls_flags.into_iter().filter(|_| transport == Transport::Tls))
+}
+
+/// The flag that gives HTTP clients a port of their own. If they share a TLS port, etcd serves gRPC through Go's HTTP server, which
+/// costs it up to twice the CPU time.
+pub(crate) fn separate_http(member: &Member) -> String {
+    format!("{HTTP_FLAG}={}", Transport::Tls.http_url(member.listen.client_port))
+}
+
+/// Adds a learner to the cluster at this URL, unless the learner will do that itself.
+pub(crate) async fn announce(url: &str, learner: &Member) -> Result<(), BoxError> {
+    if learner.is_joining {
+        let connection = Connection::open(url).await?;
+        let add = MemberAddRequest { peer_urls: vec![learner.peer_url()], is_learner: true };
+        connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
+    }
+    Ok(())
 }
 
 impl Drop for EchoServer {

@@ -31,6 +31,7 @@ fn compare() -> Command {
         .arg(option("keys-preloaded", "1000000", "number of keys in the rows about large databases"))
         .arg(option("database-mib", "2048", "size of the database in the row scan-compaction"))
         .arg(option("members", "1", "number of members"))
+        .arg(switch("plain", "use default flags instead of the production configuration, which `echo` lacks"))
         .args([rounds("5"), port(), server()])
 }
 
@@ -141,7 +142,7 @@ fn limits_commands() -> [Command; 3] {
     let measured = |arg: Arg| arg.required(false).required_unless_present_any(["list", "report"]);
     let limits = Command::new("limits")
         .about("Makes one thing worse step by step, and fails if the first program does worse than the second")
-        .after_help("Needs root, unshare, taskset, ip, nft, cc and openssl.")
+        .after_help("Needs root, unshare, taskset, ip, nft and cc.")
         .arg(Arg::new("curves").num_args(0..).help("names or PREFIX*; default: all"))
         .arg(switch("list", "print the curves and their steps"))
         .arg(switch("report", "measure nothing; judge the stored results, and draw their plots again"))

@@ -5,9 +5,12 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Request};
+use nonpoison::Mutex;
 use prost::Message;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::TcpStream;
 
@@ -27,7 +30,7 @@ fn authority(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, authority)| authority)
 }
 
-/// Connects to a URL. For `https`, it accepts any certificate.
+/// Connects to a URL. For `https`, it accepts any certificate, and presents the [`ClientCertificate`] if there is one.
 pub async fn dial(url: &str, protocol: &'static [u8]) -> Result<Box<dyn Socket>, BoxError> {
     secure(connect(url).await?, url, protocol).await
 }
@@ -50,18 +53,48 @@ async fn secure(
     Ok(Box::new(connector(protocol)?.connect(authority(url), socket).await?))
 }
 
-/// The connector for HTTP/2 is kept, since all connections of a load use it.
 fn connector(protocol: &'static [u8]) -> Result<tls::Connector, BoxError> {
-    static HTTP2: OnceLock<tls::Connector> = OnceLock::new();
-    if let Some(known) = HTTP2.get().filter(|_| protocol == HTTP2_NAME) {
-        return Ok(known.clone());
+    let mut state = TLS_STATE.lock();
+    if !state.connectors.contains_key(protocol) {
+        let (cert, key) = state.certificate.clone().unwrap_or_default();
+        let settings = tls::Settings { cert, key, skip_verify: true, ..Default::default() };
+        state.connectors.insert(protocol, tls::Connector::new(&settings, &[protocol])?);
     }
-    let settings = tls::Settings { skip_verify: true, ..Default::default() };
-    let made = tls::Connector::new(&settings, &[protocol])?;
-    if protocol == HTTP2_NAME {
-        return Ok(HTTP2.get_or_init(|| made).clone());
+    Ok(state.connectors[protocol].clone())
+}
+
+/// It belongs to the process, so that a URL is all that a load needs to know.
+static TLS_STATE: Mutex<TlsState> = Mutex::new(TlsState::ANONYMOUS);
+
+struct TlsState {
+    /// The files of the certificate and of its key.
+    certificate: Option<(PathBuf, PathBuf)>,
+    /// By protocol. They are kept, since all connections of a load use the same one.
+    connectors: BTreeMap<&'static [u8], tls::Connector>,
+}
+
+impl TlsState {
+    const ANONYMOUS: TlsState = TlsState { certificate: None, connectors: BTreeMap::new() };
+}
+
+/// New connections present a certificate until this is dropped.
+pub struct ClientCertificate(());
+
+impl ClientCertificate {
+    pub fn present(cert: PathBuf, key: PathBuf) -> Result<ClientCertificate, BoxError> {
+        let mut state = TLS_STATE.lock();
+        if state.certificate.is_some() {
+            return Err("the certificate for another cluster is still in use".into());
+        }
+        *state = TlsState { certificate: Some((cert, key)), ..TlsState::ANONYMOUS };
+        Ok(ClientCertificate(()))
     }
-    Ok(made)
+}
+
+impl Drop for ClientCertificate {
+    fn drop(&mut self) {
+        *TLS_STATE.lock() = TlsState::ANONYMOUS;
+    }
 }
 
 /// The name of HTTP/2 in ALPN.
@@ -240,6 +273,7 @@ fn check(headers: &HeaderMap) -> Result<(), BoxError> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     match text("grpc-status").as_str() {
         "0" => Ok(()),
-        status => Err(format!("code {status}: {}", text("grpc-message")).into()),
+        // Quorate escapes spaces, and etcd does not.
+        status => Err(format!("code {status}: {}", text("grpc-message").replace("%20", " ")).into()),
     }
 }

@@ -28,6 +28,7 @@ pub mod overload;
 mod page_cache;
 pub mod plot;
 mod priority;
+mod production;
 mod quiet_disk;
 pub mod rows;
 pub mod sweep;

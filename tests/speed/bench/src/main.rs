@@ -93,7 +93,7 @@ fn measurements(matches: &ArgMatches) -> Result<Vec<(String, Measurement)>, BoxE
         };
         return Ok(loads(matches)?
             .into_iter()
-            .map(|load| (title(&load), Measurement::Requests { load, members, transport: Transport::Plain }))
+            .map(|load| (title(&load), Measurement::Requests { load, members }))
             .collect());
     };
     let sizes = Sizes {
@@ -127,7 +127,9 @@ fn targets(matches: &ArgMatches) -> Result<Vec<Target>, BoxError> {
 }
 
 async fn compare_all(matches: &ArgMatches) -> Result<(), BoxError> {
-    compare(&measurements(matches)?, &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await
+    let transport = if matches.get_flag("plain") { Transport::Plain } else { Transport::Production };
+    let (rounds, port) = (number(matches, "rounds")?, number(matches, "port")?);
+    compare(&measurements(matches)?, &targets(matches)?, transport, rounds, port).await
 }
 
 /// The description of the machine in plots.

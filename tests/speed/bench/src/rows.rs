@@ -2,7 +2,7 @@
 
 use crate::BoxError;
 use crate::client::{Dataset, Operation};
-use crate::cluster::{Setup, Target, Transport};
+use crate::cluster::{Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::benchmark::{Call, Endpoints};
 use crate::measurement::{Benchmark, Bulk, Large, Measurement, Preloaded, Scan, Steady, Watch};
@@ -25,7 +25,7 @@ pub struct Sizes {
 type Row = fn(Sizes) -> Measurement;
 
 /// The rows with the clients of this crate.
-const ROWS: [(&str, Row); 42] = [
+const ROWS: [(&str, Row); 40] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -50,8 +50,6 @@ const ROWS: [(&str, Row); 42] = [
     ("ceiling", |s| Measurement::Ceiling(load(s, Operation::Put, 1000, 10))),
     ("ceiling-kubernetes", |s| Measurement::KubernetesCeiling(s.time)),
     ("ending-leases", |_| Measurement::EndingLeases),
-    ("put-100-tls", |s| tls(s, Operation::Put, 100, 10)),
-    ("range-100-tls", |s| tls(s, Operation::Range, 100, 10)),
     ("preloaded", |s| Measurement::Preloaded(Preloaded { dataset: dataset(s, s.keys_preloaded), time: s.time })),
     ("memory", |s| loaded(s)),
     ("idle", |_| Measurement::Idle),
@@ -79,25 +77,24 @@ const ROWS: [(&str, Row); 42] = [
     ("scan-hash-30kb", |_| Measurement::Scan(Scan::Hash(Dataset { keys: 4000, value_bytes: 30_000 }))),
 ];
 
-/// The rows with etcd's `benchmark` on loopback: the cluster, the call, the clients, and the number of calls.
-const BENCHMARK_ROWS: [(&str, Setup, Call, u64, u64); 10] = [
-    ("three-put-100", Setup::plain(3), Call::Put, 100, 20_000),
-    ("three-put-1000", Setup::plain(3), Call::Put, 1000, 30_000),
-    ("three-range-100", Setup::plain(3), Call::Range, 100, 30_000),
-    ("three-local-range-100", Setup::plain(3), Call::LocalRange, 100, 30_000),
-    ("three-put-1", Setup::plain(3), Call::Put, 1, 2000),
-    ("three-put-100-tls", Setup::tls(3), Call::Put, 100, 20_000),
-    ("three-range-100-tls", Setup::tls(3), Call::Range, 100, 30_000),
-    ("one-put-100", Setup::plain(1), Call::Put, 100, 30_000),
-    ("one-put-1", Setup::plain(1), Call::Put, 1, 3000),
-    ("one-watch", Setup::plain(1), Call::Watch, 1, 300),
+/// The rows with etcd's `benchmark` on loopback: the members, the call, the clients, and the number of calls.
+const BENCHMARK_ROWS: [(&str, u16, Call, u64, u64); 8] = [
+    ("three-put-100", 3, Call::Put, 100, 20_000),
+    ("three-put-1000", 3, Call::Put, 1000, 30_000),
+    ("three-range-100", 3, Call::Range, 100, 30_000),
+    ("three-local-range-100", 3, Call::LocalRange, 100, 30_000),
+    ("three-put-1", 3, Call::Put, 1, 2000),
+    ("one-put-100", 1, Call::Put, 100, 30_000),
+    ("one-put-1", 1, Call::Put, 1, 3000),
+    ("one-watch", 1, Call::Watch, 1, 300),
 ];
 
 /// All rows with their names.
 pub fn all(sizes: Sizes) -> Vec<(String, Measurement)> {
     let own = ROWS.map(|(name, row)| (name.to_owned(), row(sizes)));
-    let near = BENCHMARK_ROWS.map(|(name, setup, call, clients, calls)| {
-        (name.to_owned(), Benchmark { setup, endpoints: Endpoints::All, call, clients, calls, calls_per_sec: 0 })
+    let near = BENCHMARK_ROWS.map(|(name, members, call, clients, calls)| {
+        let endpoints = Endpoints::All;
+        (name.to_owned(), Benchmark { members, round_trip: None, endpoints, call, clients, calls, calls_per_sec: 0 })
     });
     let benchmarks = near.into_iter().chain([1, 10].into_iter().flat_map(distant));
     benchmarks.map(|(name, benchmark)| (name, Measurement::Benchmark(benchmark))).chain(own).collect()
@@ -105,12 +102,12 @@ pub fn all(sizes: Sizes) -> Vec<(String, Measurement)> {
 
 /// The rows of three members that are a round trip of this many milliseconds apart.
 fn distant(millis: u64) -> Vec<(String, Benchmark)> {
-    let setup = Setup { round_trip: Some(Duration::from_millis(millis)), ..Setup::plain(3) };
+    let round_trip = Some(Duration::from_millis(millis));
     let mut rows = Vec::new();
     for (member, endpoints) in [("leader", Endpoints::Leader), ("follower", Endpoints::Follower)] {
         for (call_name, call) in [("put", Call::Put), ("range", Call::Range)] {
             for (clients, calls, calls_per_sec) in [(1, 100, 0), (1000, 5000, 2000)] {
-                let benchmark = Benchmark { setup, endpoints, call, clients, calls, calls_per_sec };
+                let benchmark = Benchmark { members: 3, round_trip, endpoints, call, clients, calls, calls_per_sec };
                 rows.push((format!("link-{millis}ms-{member}-{call_name}-{clients}"), benchmark));
             }
         }
@@ -128,29 +125,17 @@ fn load(sizes: Sizes, operation: Operation, clients: usize, connections: usize) 
 }
 
 fn requests(sizes: Sizes, operation: Operation, clients: usize, connections: usize) -> Measurement {
-    Measurement::Requests {
-        load: load(sizes, operation, clients, connections),
-        members: 1,
-        transport: Transport::Plain,
-    }
-}
-
-fn tls(sizes: Sizes, operation: Operation, clients: usize, connections: usize) -> Measurement {
-    Measurement::Requests { load: load(sizes, operation, clients, connections), members: 1, transport: Transport::Tls }
+    Measurement::Requests { load: load(sizes, operation, clients, connections), members: 1 }
 }
 
 fn members(sizes: Sizes, clients: usize, connections: usize) -> Measurement {
-    Measurement::Requests {
-        load: load(sizes, Operation::Put, clients, connections),
-        members: 3,
-        transport: Transport::Plain,
-    }
+    Measurement::Requests { load: load(sizes, Operation::Put, clients, connections), members: 3 }
 }
 
 /// Resident memory after 100,000 puts.
 fn loaded(sizes: Sizes) -> Measurement {
     let load = Load { until: Until::Requests(100_000), ..load(sizes, Operation::Put, 100, 10) };
-    Measurement::Requests { load, members: 1, transport: Transport::Plain }
+    Measurement::Requests { load, members: 1 }
 }
 
 fn large(sizes: Sizes, keys: u64, streamed: bool) -> Measurement {
@@ -169,9 +154,13 @@ fn small(sizes: Sizes, writes_per_sec: u64) -> Measurement {
 pub async fn compare(
     rows: &[(String, Measurement)],
     targets: &[Target],
+    transport: Transport,
     rounds: usize,
     port: u16,
 ) -> Result<(), BoxError> {
+    if transport != Transport::Plain && targets.iter().any(Target::is_echo) {
+        return Err("the echo server has no TLS; add --plain".into());
+    }
     let mut figures: Vec<Vec<Vec<Figures>>> = vec![vec![Vec::new(); targets.len()]; rows.len()];
     for round in 1..=rounds {
         for ((title, measurement), figures) in rows.iter().zip(&mut figures) {
@@ -179,8 +168,8 @@ pub async fn compare(
                 Vec::from_iter(targets.iter().filter(|target| !target.is_echo() || measurement.supports_echo()));
             figures.truncate(targets.len());
             for (target, figures) in targets.iter().zip(&mut *figures) {
-                let one =
-                    measurement.run(target, port).await.map_err(|why| format!("{title}, {}: {why}", target.name))?;
+                let one = measurement.run(target, transport, port).await;
+                let one = one.map_err(|why| format!("{title}, {}: {why}", target.name))?;
                 let shown: Vec<String> = one.iter().map(|(name, value)| format!("{name} {value:.1}")).collect();
                 eprintln!("{title} round {round}/{rounds} {}: {}", target.name, shown.join(", "));
                 figures.push(one);

@@ -89,7 +89,7 @@ const SWEEPS: [Sweep; 7] = [
         measurement: |leases, time| {
             let until = Until::Requests(leases);
             let load = Load { until, ..load(Operation::Grant, 1, 1, 100, time) };
-            Measurement::Requests { load, members: 1, transport: Transport::Plain }
+            Measurement::Requests { load, members: 1 }
         },
         plots: &[
             Plot { figure: "server CPU us/op", title: "CPU time per grant of a lease", unit: "µs" },
@@ -117,7 +117,6 @@ const SWEEPS: [Sweep; 7] = [
         measurement: |members, time| Measurement::Requests {
             load: load(Operation::Put, 10_000, 256, 100, time),
             members: members as u16,
-            transport: Transport::Plain,
         },
         plots: &[
             Plot { figure: "server CPU us/op", title: "CPU time of all members per put", unit: "µs" },
@@ -138,11 +137,7 @@ fn load(operation: Operation, keys: u64, value_bytes: u64, clients: u64, time: D
 }
 
 fn requests(operation: Operation, keys: u64, value_bytes: u64, clients: u64, time: Duration) -> Measurement {
-    Measurement::Requests {
-        load: load(operation, keys, value_bytes, clients, time),
-        members: 1,
-        transport: Transport::Plain,
-    }
+    Measurement::Requests { load: load(operation, keys, value_bytes, clients, time), members: 1 }
 }
 
 /// The options of a run.
@@ -194,7 +189,7 @@ async fn at_size(
     let mut rounds: Vec<Vec<Figures>> = targets.iter().map(|_| Vec::new()).collect();
     for _ in 0..options.rounds {
         for (target, rounds) in targets.iter().zip(&mut rounds) {
-            let figures = (sweep.measurement)(size, options.time).run(target, options.port).await;
+            let figures = (sweep.measurement)(size, options.time).run(target, Transport::Plain, options.port).await;
             let figures = figures.map_err(|failure| format!("{} at {size}, {}: {failure}", sweep.name, target.name))?;
             eprintln!("{} {size} {}: {figures:?}", sweep.name, target.name);
             rounds.push(figures);

@@ -36,7 +36,9 @@ pub enum Endpoints {
 
 #[derive(Clone, Copy, Debug)]
 pub struct Benchmark {
-    pub setup: Setup,
+    pub members: u16,
+    /// See [`Setup::round_trip`].
+    pub round_trip: Option<Duration>,
     pub endpoints: Endpoints,
     pub call: Call,
     /// Ten of them share a connection to each endpoint.
@@ -47,8 +49,9 @@ pub struct Benchmark {
 }
 
 impl Benchmark {
-    pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
-        let cluster = Cluster::start_with(target, self.setup, port).await?;
+    pub async fn run(self, target: &Target, transport: Transport, port: u16) -> Result<Figures, BoxError> {
+        let setup = Setup { round_trip: self.round_trip, ..Setup::new(self.members, transport) };
+        let cluster = Cluster::start_with(target, setup, port).await?;
         if matches!(self.call, Call::Range | Call::LocalRange) {
             let (connection, value) = (Connection::open(cluster.url()).await?, vec![b'v'; 256].into());
             let put = PutRequest { key: KEY.into(), value, ..PutRequest::default() };
@@ -68,7 +71,7 @@ impl Benchmark {
             let micros = |label: &str| number_after(&report, label).map(|secs| secs * 1e6);
             figures.extend([("p50 us", micros("50% in")?), ("p99 us", micros("99% in")?)]);
         }
-        if let Some(round_trip) = self.setup.round_trip {
+        if let Some(round_trip) = self.round_trip {
             let limit = self.limit(cluster.log_sync_time().await?, crate::link::measure(round_trip)?);
             figures.push(("physical limit us", limit.as_secs_f64() * 1e6));
         }
@@ -108,9 +111,8 @@ impl Benchmark {
     fn report(self, cluster: &Cluster) -> Result<String, BoxError> {
         let mut command = Command::new("benchmark");
         command.args(self.words(cluster).split(' '));
-        if self.setup.transport != Transport::Plain {
-            // Without an authority the program ignores the other flag, and waits for a connection for ever.
-            command.arg("--insecure-skip-tls-verify").arg("--cacert").arg(cluster.certificate()?);
+        if let Some(files) = cluster.client_files() {
+            command.arg("--cacert").arg(files.ca).arg("--cert").arg(files.cert).arg("--key").arg(files.key);
         }
         let output = command.output();
         let output = output.map_err(|error| format!("benchmark: {error}; `tests/install benchmark` builds it"))?;

@@ -43,7 +43,6 @@ pub enum Measurement {
     Requests {
         load: Load,
         members: u16,
-        transport: Transport,
     },
     /// Small requests to each of three members; [`Measurement::Requests`] sends all to the leader.
     Spread(Load),
@@ -67,31 +66,32 @@ pub enum Measurement {
 impl Measurement {
     /// Whether the echo server supports this measurement.
     pub fn supports_echo(&self) -> bool {
-        matches!(self, Measurement::Requests { load, members: 1, transport: Transport::Plain } if load.operation.reads() || load.operation == crate::client::Operation::Put)
+        matches!(self, Measurement::Requests { load, members: 1 } if load.operation.reads() || load.operation == crate::client::Operation::Put)
     }
 
-    pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
+    pub async fn run(self, target: &Target, transport: Transport, port: u16) -> Result<Figures, BoxError> {
+        let start = async |members| Cluster::start_with(target, Setup::new(members, transport), port).await;
         match self {
-            Measurement::Requests { load, members, transport } => {
-                let cluster = Cluster::start_with(target, Setup { transport, ..Setup::plain(members) }, port).await?;
+            Measurement::Requests { load, members } => {
+                let cluster = start(members).await?;
                 requests::run(&cluster, &[cluster.url().to_owned()], load).await
             }
             Measurement::Spread(load) => {
-                let cluster = Cluster::start(target, 3, port).await?;
+                let cluster = start(3).await?;
                 requests::run(&cluster, &cluster.urls(), load).await
             }
-            Measurement::Benchmark(benchmark) => benchmark.run(target, port).await,
-            Measurement::Ceiling(load) => ceiling::run(Cluster::start(target, 3, port).await?, load).await,
-            Measurement::EndingLeases => ending_leases::run(Cluster::start(target, 3, port).await?).await,
-            Measurement::Steady(steady) => steady.run(target, port).await,
-            Measurement::Bulk(bulk) => bulk.run(&Cluster::start(target, 1, port).await?).await,
-            Measurement::Scan(scan) => scan.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Watch(watch) => watch.run(&Cluster::start(target, 1, port).await?).await,
-            Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Preloaded(preloaded) => preloaded.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::KubernetesCeiling(time) => kubernetes::ceiling::run(target, port, time).await,
-            Measurement::Idle => idle(&Cluster::start(target, 1, port).await?).await,
+            Measurement::Benchmark(benchmark) => benchmark.run(target, transport, port).await,
+            Measurement::Ceiling(load) => ceiling::run(start(3).await?, load).await,
+            Measurement::EndingLeases => ending_leases::run(start(3).await?).await,
+            Measurement::Steady(steady) => steady.run(target, transport, port).await,
+            Measurement::Bulk(bulk) => bulk.run(&start(1).await?).await,
+            Measurement::Scan(scan) => scan.run(start(1).await?).await,
+            Measurement::Filled(filled) => filled.run(start(1).await?).await,
+            Measurement::Watch(watch) => watch.run(&start(1).await?).await,
+            Measurement::Large(large) => large.run(start(1).await?).await,
+            Measurement::Preloaded(preloaded) => preloaded.run(start(1).await?).await,
+            Measurement::KubernetesCeiling(time) => kubernetes::ceiling::run(target, transport, port, time).await,
+            Measurement::Idle => idle(&start(1).await?).await,
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Writes at a rate far below the limit, as most clusters have them. Each of three members with TLS has a client that reads a
+//! Writes at a rate far below the limit, as most clusters have them. Each of three members has a client that reads a
 //! key, writes it in a transaction, and watches all keys.
 
 use super::MIB;
 use crate::BoxError;
 use crate::client::{Client, Dataset, Operation};
-use crate::cluster::{Cluster, Setup, Target};
+use crate::cluster::{Cluster, Setup, Target, Transport};
 use crate::grpc::Connection;
 use crate::load::{self, LATENCY_US_MAX};
 use crate::system;
@@ -35,9 +35,9 @@ pub struct Steady {
 }
 
 impl Steady {
-    pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
-        let cluster =
-            Cluster::start_with(target, Setup { has_device: self.counts_bytes, ..Setup::tls(3) }, port).await?;
+    pub async fn run(self, target: &Target, transport: Transport, port: u16) -> Result<Figures, BoxError> {
+        let setup = Setup { has_device: self.counts_bytes, ..Setup::new(3, transport) };
+        let cluster = Cluster::start_with(target, setup, port).await?;
         let mut connections = Vec::new();
         for url in cluster.urls() {
             connections.push(Connection::open(&url).await?);

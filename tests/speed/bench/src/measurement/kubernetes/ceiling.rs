@@ -9,7 +9,7 @@ use super::run::{Run, insist};
 use super::watchers::Watchers;
 use super::{PAUSE, prepare, writers};
 use crate::BoxError;
-use crate::cluster::Target;
+use crate::cluster::{Target, Transport};
 use crate::measurement::ceiling::{self, CLIENT_STAGE, SERIAL_STAGES};
 use crate::table::Figures;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use tokio::task::LocalSet;
 /// This share of load B has 15,000 pods.
 const FRACTION: f64 = 0.05;
 
-pub async fn run(target: &Target, port: u16, time: Duration) -> Result<Figures, BoxError> {
+pub async fn run(target: &Target, transport: Transport, port: u16, time: Duration) -> Result<Figures, BoxError> {
     let plan = Plan {
         load: Load::B,
         fraction: FRACTION,
@@ -30,12 +30,13 @@ pub async fn run(target: &Target, port: u16, time: Duration) -> Result<Figures, 
         interval: Duration::from_mins(1),
         omitted: Incident::ALL.to_vec(),
     };
-    let members = Members::start(target, &plan, port, &[])?;
+    let members = Members::start(target, &plan, transport, port, &[])?;
     let run = Run::new(members, Values::new(POOL_BYTES), Results::new(target.name.clone(), String::new(), plan))?;
     LocalSet::new().run_until(measure(Rc::new(run))).await
 }
 
 async fn measure(run: Rc<Run>) -> Result<Figures, BoxError> {
+    insist(async || run.members.enable_auth().await).await?;
     prepare(&run).await?;
     let watchers = Watchers::start(&run);
     tokio::time::sleep(PAUSE).await;

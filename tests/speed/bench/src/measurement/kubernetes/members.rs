@@ -1,7 +1,8 @@
 //! The processes of the members, their settings, and their directories.
 
-use super::plan::{Load, Plan};
+use super::plan::Plan;
 use crate::cluster::{self, Target, Transport};
+use crate::production::Production;
 use crate::usage::Usage;
 use crate::{BoxError, system};
 use std::cell::{Cell, RefCell};
@@ -47,27 +48,52 @@ pub struct Members {
     pub flags: Vec<String>,
     /// The CPU time of the processes that have ended.
     ended_cpu: Cell<Duration>,
+    production: Option<Production>,
     scratch: TempDir,
 }
 
 impl Members {
     /// Starts the members for the fill, without waiting for them. `own_flags` replace the usual flags of the same name.
-    pub fn start(target: &Target, plan: &Plan, port: u16, own_flags: &[String]) -> Result<Members, BoxError> {
+    pub fn start(
+        target: &Target,
+        plan: &Plan,
+        transport: Transport,
+        port: u16,
+        own_flags: &[String],
+    ) -> Result<Members, BoxError> {
         let scratch = TempDir::new(&format!("bench-{port}"));
-        let transport = if plan.load == Load::B { Transport::Tls } else { Transport::Plain };
         let member = |number| cluster::member(number, &target.binary, port, transport, scratch.path());
         let mut cluster = Cluster::new((0..plan.members() as u16).map(member));
-        // With TLS they have this flag already.
+        // With TLS they get this flag anyway.
         for member in cluster.members_mut().filter(|_| transport == Transport::Plain) {
             member.flags.push(format!("--listen-client-http-urls={}", transport.url(member.listen.client_port + 2)));
+        }
+        let production = (transport == Transport::Production).then(Production::init).transpose()?;
+        if let Some(production) = &production {
+            production.configure(&mut cluster)?;
         }
         let flags = flags(&target.binary, plan, own_flags)?;
         cluster.start_all()?;
         for member in cluster.members_mut() {
             member.flags.extend_from_slice(&flags);
-            member.is_joining = true;
+            member.is_joining = member.initial_cluster.is_some();
         }
-        Ok(Members { cluster: RefCell::new(cluster), transport, flags, ended_cpu: Cell::default(), scratch })
+        Ok(Members {
+            cluster: RefCell::new(cluster),
+            transport,
+            flags,
+            ended_cpu: Cell::default(),
+            production,
+            scratch,
+        })
+    }
+
+    /// Completes the production configuration, if the members have it. It fails until they serve requests.
+    pub async fn enable_auth(&self) -> Result<(), BoxError> {
+        match &self.production {
+            Some(production) => production.enable_auth(&self.url(0)).await,
+            None => Ok(()),
+        }
     }
 
     pub fn count(&self) -> usize {

@@ -38,7 +38,7 @@ use self::members::Members;
 use self::results::Results;
 use self::run::Run;
 use self::watchers::Watchers;
-use crate::cluster::Target;
+use crate::cluster::{Target, Transport};
 use crate::{BoxError, quiet_disk, table};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -106,7 +106,8 @@ async fn measure(
     let Options { plan, port, directory, machine, .. } = options;
     let disk_bytes_max = monitor::disk_limit(plan, options.disk_bytes_max)?;
     let own_flags = options.flags.iter().filter(|(name, _)| *name == target.name).map(|(_, flag)| flag.clone());
-    let members = Members::start(target, plan, *port, &Vec::from_iter(own_flags))?;
+    let transport = if plan.load == Load::B { Transport::Tls } else { Transport::Plain };
+    let members = Members::start(target, plan, transport, *port, &Vec::from_iter(own_flags))?;
     let results =
         Results { flags: members.flags.clone(), ..Results::new(target.name.clone(), machine.clone(), plan.clone()) };
     eprintln!("{}", results.title());
