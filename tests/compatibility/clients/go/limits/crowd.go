@@ -2,16 +2,13 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"flag"
 	"fmt"
 	"log"
-	"os"
-	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -24,6 +21,8 @@ const (
 	agentValueBytes = 100
 	// A larger crowd shares users, because etcd's time to add users grows with the square of their number.
 	usersMax = 1000
+	// The password of all users.
+	password = "secret"
 	// The hash of the password, with bcrypt's default cost. Even a fast core needs this long to check it.
 	passwordHash = "$2a$10$PKg0GRVn6ZimH8Bg.deahefcilkNq/lMr4thCp0gjwScB6U8jPmlu"
 	checkTimeMin = 20 * time.Millisecond
@@ -35,36 +34,35 @@ const (
 
 // crowd is a number of agents, each with a client and a connection of its own. Each counts as one request.
 type crowd struct {
-	endpoint string
-	size     int
-	// Completes the settings of an agent's client.
-	configure func(config *clientv3.Config, agent int)
-	// The first thing that an agent does with its client.
-	request func(ctx context.Context, client *clientv3.Client, key string) error
+	*access
+	size int
+	// What an agent does after the start.
+	act func(ctx context.Context, agent int) error
 }
 
 func runCrowd(arguments []string) report {
-	c := crowd{configure: func(*clientv3.Config, int) {}, request: readKey}
+	var c crowd
 	flags := flag.NewFlagSet("crowd", flag.ExitOnError)
 	kind := flags.String("kind", "", "tls, logins or watchers")
-	certificates := flags.String("certificates", "", "for tls: the directory with ca.pem, cert.pem and key.pem")
 	timeout := flags.Duration("timeout", time.Minute, "an agent fails after this time")
-	flags.StringVar(&c.endpoint, "endpoint", "", "client URL of the member at which the agents arrive")
 	flags.IntVar(&c.size, "size", 100, "number of agents")
-	check(flags.Parse(arguments))
+	c.access = parseFlags(flags, arguments)
 
 	ctx, cancel := context.WithTimeout(context.Background(), preparationTimeout)
 	defer cancel()
+	client := c.connect(c.endpoints[0])
 	switch *kind {
 	case "tls":
-		c.prepareTLS(ctx, *certificates)
+		c.prepareTLS(ctx, client)
 	case "logins":
-		c.prepareLogins(ctx)
+		c.prepareLogins(ctx, client)
 	case "watchers":
-		c.prepareWatchers(ctx)
+		c.prepareWatchers(ctx, client)
 	default:
 		log.Fatalf("unknown kind of crowd %q", *kind)
 	}
+	check(client.Close())
+	c.handshakes.Store(0)
 	return c.arrive(awaitStart().Add(*timeout))
 }
 
@@ -74,57 +72,73 @@ func (c *crowd) arrive(deadline time.Time) report {
 	defer cancel()
 	var agents sync.WaitGroup
 	var outcomes tally
+	var served atomic.Int64
 	for agent := range c.size {
 		agents.Go(func() {
-			config := configFor(c.endpoint)
-			config.Context = ctx
-			c.configure(&config, agent)
-			client, err := clientv3.New(config)
+			err := c.act(ctx, agent)
 			if err == nil {
-				err = c.request(ctx, client, fmt.Sprint(agentPrefix, agent))
-			}
-			if err != nil {
+				served.Add(1)
+			} else {
 				err = fmt.Errorf("crowd: %w", err)
 			}
 			outcomes.add(err)
 		})
 	}
 	agents.Wait()
+	if c.handshakes.Load() < served.Load() {
+		log.Fatalf("%d agents were served after only %d handshakes with a certificate", served.Load(), c.handshakes.Load())
+	}
 	return outcomes.report()
 }
 
-func readKey(ctx context.Context, client *clientv3.Client, key string) error {
-	response, err := client.Get(ctx, key)
+// configOf gives each agent one endpoint, and so one connection.
+func (c *crowd) configOf(ctx context.Context, agent int) clientv3.Config {
+	config := c.config(c.endpoints[agent%len(c.endpoints)])
+	config.Context = ctx
+	return config
+}
+
+func keyOf(agent int) string {
+	return fmt.Sprint(agentPrefix, agent)
+}
+
+func readKey(ctx context.Context, client *clientv3.Client, agent int) error {
+	response, err := client.Get(ctx, keyOf(agent))
 	if err == nil && len(response.Kvs) == 0 {
 		return errors.New("the key is missing")
 	}
 	return err
 }
 
-func (c *crowd) prepareTLS(ctx context.Context, directory string) {
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(filepath.Join(directory, "ca.pem"))))
-	pair := must(tls.LoadX509KeyPair(filepath.Join(directory, "cert.pem"), filepath.Join(directory, "key.pem")))
-	wasAskedForCertificate := make(chan struct{}, 1)
-	config := configFor(c.endpoint)
-	config.TLS = &tls.Config{RootCAs: roots, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+func nextEvent(ctx context.Context, watch clientv3.WatchChan) error {
+	for {
 		select {
-		case wasAskedForCertificate <- struct{}{}:
-		default:
+		case response, isOpen := <-watch:
+			if !isOpen {
+				return errors.New("the event has not arrived")
+			}
+			if response.Err() != nil || len(response.Events) > 0 {
+				return response.Err()
+			}
+		case <-ctx.Done():
+			return errors.New("the event has not arrived")
 		}
-		return &pair, nil
-	}}
-	fill(ctx, must(clientv3.New(config)), agentPrefix, c.size, agentValueBytes)
-	if len(wasAskedForCertificate) == 0 {
-		log.Fatal("the member has not asked for a client certificate")
 	}
-	settings := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}
-	c.configure = func(config *clientv3.Config, _ int) { config.TLS = settings }
+}
+
+func (c *crowd) prepareTLS(ctx context.Context, client *clientv3.Client) {
+	fill(ctx, client, agentPrefix, c.size, agentValueBytes)
+	c.act = func(ctx context.Context, agent int) error {
+		client, err := clientv3.New(c.configOf(ctx, agent))
+		if err != nil {
+			return err
+		}
+		return readKey(ctx, client, agent)
+	}
 }
 
 // prepareLogins expects a member with the lowest --bcrypt-cost, so that it adds users quickly. It then gives them the usual hashes.
-func (c *crowd) prepareLogins(ctx context.Context) {
-	client := must(clientv3.New(configFor(c.endpoint)))
+func (c *crowd) prepareLogins(ctx context.Context, client *clientv3.Client) {
 	auth := etcdserverpb.NewAuthClient(client.ActiveConnection())
 	addUser := func(name string) {
 		must(client.UserAdd(ctx, name, password))
@@ -135,23 +149,24 @@ func (c *crowd) prepareLogins(ctx context.Context) {
 	for agent := range min(c.size, usersMax) {
 		addUser(userOf(agent))
 	}
-	addUser("root")
-	must(client.RoleAdd(ctx, "root"))
-	must(client.UserGrantRole(ctx, "root", "root"))
-	must(client.AuthEnable(ctx))
+	// No agent is this user, because a member may remember the passwords that it has checked.
+	addUser("probe")
 	began := time.Now()
-	must(client.Authenticate(ctx, "root", password))
+	must(client.Authenticate(ctx, "probe", password))
 	if took := time.Since(began); took < checkTimeMin {
 		log.Fatalf("a login took only %v", took)
 	}
-	c.configure = func(config *clientv3.Config, agent int) { config.Username, config.Password = userOf(agent), password }
-	// A new client has already logged in.
-	c.request = func(context.Context, *clientv3.Client, string) error { return nil }
+	c.act = func(ctx context.Context, agent int) error {
+		config := c.configOf(ctx, agent)
+		config.Username, config.Password = userOf(agent), password
+		// A new client logs in at once.
+		_, err := clientv3.New(config)
+		return err
+	}
 }
 
 // prepareWatchers writes a history of other keys, and then one event for each agent. An agent that receives it has caught up.
-func (c *crowd) prepareWatchers(ctx context.Context) {
-	client := must(clientv3.New(configFor(c.endpoint)))
+func (c *crowd) prepareWatchers(ctx context.Context, client *clientv3.Client) {
 	lastSeen := fill(ctx, client, agentPrefix, c.size, agentValueBytes)
 	var writers sync.WaitGroup
 	for writer := range missedWriters {
@@ -165,12 +180,11 @@ func (c *crowd) prepareWatchers(ctx context.Context) {
 	if behind := fill(ctx, client, agentPrefix, c.size, agentValueBytes) - lastSeen; behind < missedRevisions {
 		log.Fatalf("the watchers are only %d revisions behind", behind)
 	}
-	c.request = func(ctx context.Context, client *clientv3.Client, key string) error {
-		for response := range client.Watch(ctx, key, clientv3.WithRev(lastSeen+1)) {
-			if response.Err() != nil || len(response.Events) > 0 {
-				return response.Err()
-			}
+	c.act = func(ctx context.Context, agent int) error {
+		client, err := clientv3.New(c.configOf(ctx, agent))
+		if err != nil {
+			return err
 		}
-		return errors.New("the event has not arrived")
+		return nextEvent(ctx, client.Watch(ctx, keyOf(agent), clientv3.WithRev(lastSeen+1)))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,24 +57,15 @@ type load struct {
 func runLoad(arguments []string) report {
 	var l load
 	flags := flag.NewFlagSet("load", flag.ExitOnError)
-	urls := flags.String("endpoints", "", "client URLs, separated by commas")
-	user := flags.String("user", "", "log in as this user")
 	compactions := flags.Int("compactions", 0, "first rewrite 8 MB and compact, this many times")
 	flags.DurationVar(&l.duration, "duration", 10*time.Second, "the requests that start within this time count")
 	flags.DurationVar(&l.timeout, "timeout", 10*time.Second, "a request fails after this time")
 	flags.IntVar(&l.valueBytes, "value-bytes", 1024, "size of each written value; at least 8")
-	check(flags.Parse(arguments))
-	endpoints := strings.Split(*urls, ",")
+	cluster := parseFlags(flags, arguments)
 
-	config := configFor(endpoints...)
-	if *user != "" {
-		// With a password, clientv3 would log in again for each renewal, because each is a new stream.
-		config.Token = logIn(config, *user)
-	}
-	l.client = must(clientv3.New(config))
+	l.client = cluster.connect(cluster.endpoints...)
 	// With all endpoints, chance would decide whether the watcher is at a member that has a fault.
-	config.Endpoints = endpoints[len(endpoints)-1:]
-	watcher := must(clientv3.New(config))
+	watcher := cluster.connect(cluster.endpoints[len(cluster.endpoints)-1])
 	l.prepare(watcher, *compactions)
 	l.began = awaitStart()
 	l.repeat(writeInterval, l.write)
@@ -92,15 +82,6 @@ func runLoad(arguments []string) report {
 	result.LongestGapMs = longestGap(l.acknowledged, l.duration).Milliseconds()
 	result.FastestWriteMs = l.fastestWriteMs
 	return result
-}
-
-// logIn returns a token.
-func logIn(config clientv3.Config, user string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), preparationTimeout)
-	defer cancel()
-	client := must(clientv3.New(config))
-	defer client.Close()
-	return must(client.Authenticate(ctx, user, password)).Token
 }
 
 func (l *load) prepare(watcher *clientv3.Client, compactions int) {

@@ -1,7 +1,7 @@
 // The clients of `bench limits`. They use clientv3 with its default retries.
 //
 //	limits load [FLAG...]     sends a light load at a fixed rate
-//	limits crowd [FLAG...]    lets many new clients arrive at the same moment
+//	limits crowd [FLAG...]    lets many clients connect at the same moment
 //
 // Both prepare their data, print "ready", and wait for a line of input. Then they run, and print their report as one line of JSON.
 package main
@@ -16,14 +16,11 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 )
 
 const (
 	// How long the preparation may take, on a busy machine.
 	preparationTimeout = 60 * time.Second
-	// The password of all users.
-	password = "secret"
 	// Servers accept 128 operations in a transaction by default.
 	putsPerTxn = 100
 )
@@ -53,10 +50,6 @@ func awaitStart() time.Time {
 	fmt.Println("ready")
 	must(bufio.NewReader(os.Stdin).ReadString('\n'))
 	return time.Now()
-}
-
-func configFor(endpoints ...string) clientv3.Config {
-	return clientv3.Config{Endpoints: endpoints, DialTimeout: preparationTimeout, Logger: zap.NewNop()}
 }
 
 // fill writes the keys from PREFIX0 to PREFIX(count-1), and returns the last revision.

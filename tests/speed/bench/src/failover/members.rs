@@ -1,8 +1,9 @@
-//! Three members, whose processes, links and disks can fail.
+//! Members with the production configuration, whose processes, links and disks can fail.
 
 use crate::BoxError;
-use crate::cluster::status;
+use crate::cluster::{PORTS_PER_MEMBER, status};
 use crate::grpc::Connection;
+use crate::production::{Production, await_rest};
 use prost::Message;
 use proto::etcdserverpb::{MoveLeaderRequest, RangeRequest};
 use std::path::Path;
@@ -10,9 +11,10 @@ use std::time::Duration;
 use testkit::TempDir;
 use testkit::cluster::{Address, Cluster, Member};
 use testkit::faults::firewall;
-use testkit::server::Signal;
+use testkit::server::{Scheme, Signal};
 use tokio::time::{Instant, sleep, timeout};
 
+/// The usual number of members. The packet filter knows only these.
 pub const COUNT: usize = 3;
 
 /// Member N runs in the group with this ID plus N, by which the packet filter knows who has opened a connection.
@@ -23,7 +25,7 @@ const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The members listen on fixed ports, since the network is the measurement's own.
 fn address(member: usize) -> Address {
-    Address::new("127.0.0.1", 22_700 + member as u16, 22_800 + member as u16)
+    Address::loopback(22_700 + PORTS_PER_MEMBER * member as u16).with_scheme(Scheme::Https)
 }
 
 pub fn client_url(member: usize) -> String {
@@ -69,40 +71,43 @@ impl Loss {
 /// The members are killed when this is dropped.
 pub struct Members {
     pub cluster: Cluster,
-    pub ids: [u64; COUNT],
+    /// Those of the voters.
+    pub ids: Vec<u64>,
+    pub production: Production,
     /// The last field, so that it is removed after the processes have ended.
     _folder: TempDir,
 }
 
 impl Members {
     /// Members with these programs. They are not started yet, so the caller can change them.
-    pub fn new(programs: [&Path; COUNT]) -> Members {
+    pub fn new(programs: &[&Path]) -> Result<Members, BoxError> {
         let folder = TempDir::new("bench-failover");
-        let cluster = Cluster::new((0..COUNT).map(|number| {
-            let name = format!("m{number}");
-            let mut member = Member::new(&name, programs[number], folder.path().join(&name), address(number));
-            member.group = Some(group(number));
-            member
-        }));
-        Members { cluster, ids: [0; COUNT], _folder: folder }
+        let members = programs.iter().enumerate().map(|(number, program)| new_member(number, program, folder.path()));
+        Ok(Members { cluster: Cluster::new(members), ids: Vec::new(), production: Production::init()?, _folder: folder })
     }
 
     /// Starts the cluster, and lets member 0 lead it.
     pub async fn start(&mut self) -> Result<(), BoxError> {
         drop_packets(&[]).await?;
-        self.cluster.set_initial_cluster();
+        self.production.configure(&mut self.cluster)?;
         self.cluster.start_all()?;
-        for member in 0..COUNT {
+        for member in 0..self.cluster.len() {
             self.await_reads(member).await?;
-            self.ids[member] = status(&client_url(member)).await?.header.unwrap_or_default().member_id;
+            self.ids.push(status(&client_url(member)).await?.header.unwrap_or_default().member_id);
         }
+        insist(async || self.production.enable_auth(&client_url(0)).await).await?;
+        await_rest(&self.cluster).await?;
         insist(async || self.move_leader(0).await).await
     }
 
     async fn await_reads(&mut self, member: usize) -> Result<(), BoxError> {
         let read = RangeRequest { key: "probe".into(), ..RangeRequest::default() };
         let read_unless_ended = async || {
-            if self.running()?.len() < COUNT { Ok(()) } else { call(member, "KV/Range", &read).await.map(drop) }
+            if self.running()?.len() < self.cluster.len() {
+                Ok(())
+            } else {
+                call(member, "KV/Range", &read).await.map(drop)
+            }
         };
         let outcome = insist(read_unless_ended).await;
         self.cluster.check_none_ended()?;
@@ -112,7 +117,7 @@ impl Members {
     /// The members whose processes have not ended.
     pub fn running(&mut self) -> Result<Vec<usize>, BoxError> {
         let alive = self.cluster.members_mut().map(Member::is_running).collect::<Result<Vec<bool>, _>>()?;
-        Ok((0..COUNT).filter(|member| alive[*member]).collect())
+        Ok((0..alive.len()).filter(|member| alive[*member]).collect())
     }
 
     /// The highest term for which a member has stood, from the logs. etcd's status has only the term of the last applied entry.
@@ -127,7 +132,7 @@ impl Members {
     pub fn save_logs(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
         let save = |member: usize| std::fs::write(directory.join(format!("m{member}.log")), self.cluster[member].log());
-        (0..COUNT).try_for_each(save)
+        (0..self.cluster.len()).try_for_each(save)
     }
 
     pub async fn leader(&self) -> Result<usize, BoxError> {
@@ -147,6 +152,13 @@ impl Members {
         self.cluster[member].start()?;
         self.await_reads(member).await
     }
+}
+
+fn new_member(number: usize, program: &Path, folder: &Path) -> Member {
+    let name = format!("m{number}");
+    let mut member = Member::new(&name, program, folder.join(&name), address(number));
+    member.group = Some(group(number));
+    member
 }
 
 /// Replaces the rules of the packet filter.

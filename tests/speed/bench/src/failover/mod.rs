@@ -120,7 +120,7 @@ fn figures(rounds: &[Noticed], event: Event) -> Figures {
 async fn round(mix: &Mix, event: Event) -> Result<Noticed, BoxError> {
     let folder = TempDir::new("bench-slow-disk");
     let disk = SlowDisk::create(&folder.path().join("leader"))?;
-    let mut members = Members::new(mix.programs.each_ref().map(|program| program.as_path()));
+    let mut members = Members::new(&mix.programs.each_ref().map(|program| program.as_path()))?;
     if event == Event::Stall {
         members.cluster[events::LEADER].wrap(disk.command());
     }

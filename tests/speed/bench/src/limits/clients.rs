@@ -5,6 +5,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
+use testkit::production::ClientFiles;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
@@ -29,9 +30,10 @@ pub struct Clients {
 
 impl Clients {
     /// Starts the program, and waits until it has prepared its data.
-    pub async fn prepare(program: &Path, arguments: &[String]) -> Result<Clients, BoxError> {
+    pub async fn prepare(program: &Path, arguments: &[String], files: ClientFiles) -> Result<Clients, BoxError> {
         let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        command.args(arguments).arg("--cacert").arg(files.ca).arg("--cert").arg(files.cert).arg("--key").arg(files.key);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn().map_err(|why| format!("{}: {why}", program.display()))?;
         let output = BufReader::new(process.stdout.take().ok_or("the clients have no output")?).lines();
         let mut clients = Clients { process, output };

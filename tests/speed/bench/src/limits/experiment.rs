@@ -1,4 +1,4 @@
-//! One cluster of three members under load, with one fault at one step.
+//! One cluster under load, with one fault at one step.
 //!
 //! Each experiment is a process with its own namespaces. So experiments use the same ports side by side, and their processes, mounts and
 //! packet filters end with them.
@@ -8,7 +8,7 @@ use super::curves::{self, Curve, FaultKind};
 use super::faults::{self, Fault, Load, Site};
 use super::results::Figures;
 use crate::BoxError;
-use crate::failover::members::{COUNT, Members, client_url, insist};
+use crate::failover::members::{Members, client_url, insist};
 use crate::system::{check_own_network, output};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -21,8 +21,6 @@ pub const SUBCOMMAND: &str = "limits-experiment";
 
 /// No experiment takes this long unless its set-up hangs.
 const TIMEOUT: Duration = Duration::from_mins(5);
-/// Has room for the two preallocated log files of a member, and for its database.
-const DISK_IN_MEMORY: &str = "size=300m";
 
 /// Runs an experiment in new namespaces, and waits for its end. It leaves the members' logs and the clients' errors in the
 /// directory `logs`.
@@ -59,7 +57,7 @@ pub async fn run(curve: &str, step: u64, server: &Path, clients: &Path, logs: &P
             FaultKind::BusyNeighbour => measure(site, faults::BusyNeighbour::new(site, step)?).await,
             FaultKind::MemoryLimit => measure(site, faults::MemoryLimit::new(step)?).await,
             FaultKind::FreeSpace => measure(site, faults::FreeSpace::new(site, step)).await,
-            FaultKind::Crowd(kind) => measure(site, faults::Crowd::new(site, kind, step)?).await,
+            FaultKind::Crowd(kind) => measure(site, faults::Crowd::new(site, kind, step)).await,
         }
     };
     println!("{}", timeout(TIMEOUT, experiment).await.map_err(|_| "the experiment has not ended in time")??);
@@ -85,8 +83,9 @@ async fn measure(site: &Site<'_>, mut fault: impl Fault) -> Result<Figures, BoxE
         Err(why) = fault.cause(&mut members) => return Err(why),
         report = run_load => report?,
     };
+    let finished = fault.finish(&mut members, &mut report).await;
     members.save_logs(site.logs)?;
-    fault.finish(&mut members, &mut report).await?;
+    finished?;
     let error_lines = report.errors.iter().map(|(error, count)| format!("{count}\t{error}\n"));
     std::fs::write(site.logs.join("errors.txt"), String::from_iter(error_lines))?;
     let commonest_error = report.errors.iter().max_by_key(|(_, count)| **count).map(|(error, _)| error.clone());
@@ -96,21 +95,16 @@ async fn measure(site: &Site<'_>, mut fault: impl Fault) -> Result<Figures, BoxE
         longest_gap_ms: report.longest_gap_ms,
         elections: members.highest_term()? - first_term,
         lost_leases: report.lost_leases,
-        ended_members: (COUNT - members.running()?.len() - fault.killed_members()) as u64,
+        ended_members: (members.cluster.len() - members.running()?.len() - fault.killed_members()) as u64,
         commonest_error: commonest_error.unwrap_or_default(),
     })
 }
 
 /// Makes a disk for each member, and returns the members before their start.
 fn prepare_members<F: Fault>(site: &Site<'_>, fault: &F) -> Result<Members, BoxError> {
-    let mut members = Members::new([site.server; COUNT]);
+    let mut members = Members::new(&vec![site.server; F::MEMBERS])?;
     for (&number, member) in members.cluster.iter_mut() {
-        let disk = site.disk(number);
-        std::fs::create_dir(&disk)?;
-        if F::KEEPS_DATA_IN_MEMORY {
-            output(Command::new("mount").args(["-t", "tmpfs", "-o", DISK_IN_MEMORY, "tmpfs"]).arg(&disk))?;
-        }
-        member.data = disk.join("data");
+        member.data = site.make_disk(number, F::DISK_IN_MEMORY_MIB)?;
         fault.adapt(number, member)?;
     }
     Ok(members)
@@ -124,15 +118,15 @@ async fn set_up(
     fault: &mut impl Fault,
 ) -> Result<(Members, Clients), BoxError> {
     members.start().await?;
-    fault.prepare().await?;
+    fault.prepare(&mut members).await?;
     let mut arguments = vec![
         "load".to_owned(),
-        format!("--endpoints={}", Vec::from_iter((0..COUNT).map(client_url)).join(",")),
+        format!("--endpoints={}", Vec::from_iter((0..members.ids.len()).map(client_url)).join(",")),
         format!("--duration={}ms", load.duration.as_millis()),
         format!("--timeout={}ms", load.timeout.as_millis()),
     ];
     arguments.extend(load.flags.iter().map(|flag| flag.to_string()));
-    let clients = Clients::prepare(site.clients, &arguments).await?;
+    let clients = Clients::prepare(site.clients, &arguments, members.production.client_files()).await?;
     if fault.aims_at_roles() && insist(async || members.leader().await).await? != 0 {
         return Err("the leader has changed before the fault".into());
     }

@@ -23,7 +23,7 @@ impl MemoryLimit {
 
 impl Fault for MemoryLimit {
     /// Files in memory would count towards the limit.
-    const KEEPS_DATA_IN_MEMORY: bool = false;
+    const DISK_IN_MEMORY_MIB: Option<u64> = None;
 
     fn load(&self) -> Load {
         Load::SHORT

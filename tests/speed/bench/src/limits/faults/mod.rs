@@ -19,8 +19,10 @@ pub use space::FreeSpace;
 use super::clients::Report;
 use crate::BoxError;
 use crate::cgroup::Cgroup;
-use crate::failover::members::Members;
+use crate::failover::members::{COUNT, Members};
+use crate::system::output;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 use testkit::cluster::Member;
 
@@ -39,6 +41,16 @@ impl Site<'_> {
     /// The directory that contains a member's data directory.
     pub fn disk(&self, member: usize) -> PathBuf {
         self.scratch.join(format!("disk-{member}"))
+    }
+
+    /// Makes that directory, as a file system in memory if it has a size. Returns the path for the member's data.
+    pub fn make_disk(&self, member: usize, in_memory_mib: Option<u64>) -> Result<PathBuf, BoxError> {
+        let disk = self.disk(member);
+        std::fs::create_dir(&disk)?;
+        if let Some(mib) = in_memory_mib {
+            output(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]).arg(&disk))?;
+        }
+        Ok(disk.join("data"))
     }
 }
 
@@ -61,8 +73,10 @@ impl Load {
 
 /// An experiment calls `adapt`, `prepare`, `cause` and `finish` in this order. It drops the fault after the members have ended.
 pub trait Fault {
-    /// In memory, syncs are as slow as the fault says, whatever other experiments and programs do to the real disk.
-    const KEEPS_DATA_IN_MEMORY: bool = true;
+    /// In memory, syncs are as slow as the fault says, whatever other experiments and programs do to the real disk. This size
+    /// has room for the two preallocated log files of a member, and for its database.
+    const DISK_IN_MEMORY_MIB: Option<u64> = Some(300);
+    const MEMBERS: usize = COUNT;
 
     fn load(&self) -> Load {
         Load::USUAL
@@ -74,7 +88,7 @@ pub trait Fault {
     }
 
     /// Prepares the running cluster, before the load connects to it.
-    async fn prepare(&mut self) -> Result<(), BoxError> {
+    async fn prepare(&mut self, _members: &mut Members) -> Result<(), BoxError> {
         Ok(())
     }
 
