@@ -16,7 +16,8 @@ const PINGS: usize = 51;
 /// Accepts connections until it is dropped. Those that are open last as long as both of their ends.
 pub struct Link {
     pub address: SocketAddr,
-    alive: Option<Arc<()>>,
+    /// Counts the connections. Without it, the thread that accepts them ends.
+    accepted: Option<Arc<AtomicU64>>,
     delay: Delay,
 }
 
@@ -24,13 +25,13 @@ pub struct Link {
 type Delay = Arc<AtomicU64>;
 
 impl Link {
-    /// Forwards to a port on loopback. Each direction takes half of `round_trip`.
+    /// Forwards to a port on loopback. Each direction takes half of `round_trip`, and a new connection first waits for TCP's handshake.
     pub fn to(port: u16, round_trip: Duration) -> io::Result<Link> {
-        let (listener, alive) = (TcpListener::bind("127.0.0.1:0")?, Arc::new(()));
-        let (is_alive, delay) = (Arc::downgrade(&alive), Delay::default());
-        let link = Link { address: listener.local_addr()?, alive: Some(alive), delay: delay.clone() };
+        let (listener, accepted) = (TcpListener::bind("127.0.0.1:0")?, Arc::default());
+        let (counter, delay) = (Arc::downgrade(&accepted), Delay::default());
+        let link = Link { address: listener.local_addr()?, accepted: Some(accepted), delay: delay.clone() };
         link.set_round_trip(round_trip);
-        thread::spawn(move || accept(&listener, &is_alive, port, &delay));
+        thread::spawn(move || accept(&listener, &counter, port, &delay));
         Ok(link)
     }
 
@@ -38,11 +39,16 @@ impl Link {
     pub fn set_round_trip(&self, round_trip: Duration) {
         self.delay.store((round_trip / 2).as_nanos() as u64, Ordering::Relaxed);
     }
+
+    /// The number of connections that have been opened.
+    pub fn connections(&self) -> u64 {
+        self.accepted.as_ref().map_or(0, |count| count.load(Ordering::Relaxed))
+    }
 }
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.alive = None;
+        self.accepted = None;
         // Wakes the thread that accepts.
         drop(TcpStream::connect(self.address));
     }
@@ -63,15 +69,22 @@ pub fn measure(round_trip: Duration) -> io::Result<Duration> {
     Ok(times[PINGS / 2])
 }
 
-fn accept(listener: &TcpListener, link: &Weak<()>, port: u16, delay: &Delay) {
-    for near in listener.incoming().take_while(|_| link.strong_count() > 0) {
+fn accept(listener: &TcpListener, counter: &Weak<AtomicU64>, port: u16, delay: &Delay) {
+    for near in listener.incoming() {
+        let Some(count) = counter.upgrade() else { return };
+        count.fetch_add(1, Ordering::Relaxed);
+        let delay = delay.clone();
         // After an error the caller finds its connection closed, as it would without the link.
-        let _closed = near.and_then(|near| {
-            let far = TcpStream::connect(("127.0.0.1", port))?;
-            forward(near.try_clone()?, far.try_clone()?, delay.clone())?;
-            forward(far, near, delay.clone())
-        });
+        thread::spawn(move || connect(near?, port, delay));
     }
+}
+
+fn connect(near: TcpStream, port: u16, delay: Delay) -> io::Result<()> {
+    // The kernel has completed the handshake at once. Over a long link, the caller could send only after a round trip.
+    thread::sleep(2 * Duration::from_nanos(delay.load(Ordering::Relaxed)));
+    let far = TcpStream::connect(("127.0.0.1", port))?;
+    forward(near.try_clone()?, far.try_clone()?, delay.clone())?;
+    forward(far, near, delay)
 }
 
 fn forward(mut from: TcpStream, mut to: TcpStream, delay: Delay) -> io::Result<()> {

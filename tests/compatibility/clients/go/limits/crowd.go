@@ -30,6 +30,8 @@ const (
 	missedRevisions  = 10_000
 	missedValueBytes = 1024
 	missedWriters    = 100
+	// A returning crowd first connects with this many agents at a time.
+	connectors = 16
 )
 
 // crowd is a number of agents, each with a client and a connection of its own. Each counts as one request.
@@ -43,7 +45,7 @@ type crowd struct {
 func runCrowd(arguments []string) report {
 	var c crowd
 	flags := flag.NewFlagSet("crowd", flag.ExitOnError)
-	kind := flags.String("kind", "", "tls, logins or watchers")
+	kind := flags.String("kind", "", "tls, logins, watchers or returning")
 	timeout := flags.Duration("timeout", time.Minute, "an agent fails after this time")
 	flags.IntVar(&c.size, "size", 100, "number of agents")
 	c.access = parseFlags(flags, arguments)
@@ -58,6 +60,8 @@ func runCrowd(arguments []string) report {
 		c.prepareLogins(ctx, client)
 	case "watchers":
 		c.prepareWatchers(ctx, client)
+	case "returning":
+		c.prepareReturn(ctx, client)
 	default:
 		log.Fatalf("unknown kind of crowd %q", *kind)
 	}
@@ -186,5 +190,37 @@ func (c *crowd) prepareWatchers(ctx context.Context, client *clientv3.Client) {
 			return err
 		}
 		return nextEvent(ctx, client.Watch(ctx, keyOf(agent), clientv3.WithRev(lastSeen+1)))
+	}
+}
+
+// prepareReturn connects all agents, and lets each watch its key. The members must be killed before the start. An agent has returned
+// when it has read and written its key, and its watch has reported that write.
+func (c *crowd) prepareReturn(ctx context.Context, client *clientv3.Client) {
+	fill(ctx, client, agentPrefix, c.size, agentValueBytes)
+	clients, watches := make([]*clientv3.Client, c.size), make([]clientv3.WatchChan, c.size)
+	var connecting sync.WaitGroup
+	for first := range connectors {
+		connecting.Go(func() {
+			// The clients and watches must outlive the preparation.
+			forever := context.Background()
+			for agent := first; agent < c.size; agent += connectors {
+				clients[agent] = must(clientv3.New(c.configOf(forever, agent)))
+				watches[agent] = clients[agent].Watch(forever, keyOf(agent), clientv3.WithCreatedNotify())
+				if response := <-watches[agent]; !response.Created || response.Err() != nil {
+					log.Fatalf("the watch of agent %d was not created: %v", agent, response.Err())
+				}
+			}
+		})
+	}
+	connecting.Wait()
+	c.act = func(ctx context.Context, agent int) error {
+		// The read comes first, because clientv3 would not repeat a write that it has sent on the broken connection.
+		if err := readKey(ctx, clients[agent], agent); err != nil {
+			return err
+		}
+		if _, err := clients[agent].Put(ctx, keyOf(agent), "returned"); err != nil {
+			return err
+		}
+		return nextEvent(ctx, watches[agent])
 	}
 }

@@ -1,7 +1,7 @@
 //! Members with the production configuration, whose processes, links and disks can fail.
 
 use crate::BoxError;
-use crate::cluster::{PORTS_PER_MEMBER, status};
+use crate::cluster::{PORTS_PER_MEMBER, announce, status};
 use crate::grpc::Connection;
 use crate::production::{Production, await_rest};
 use prost::Message;
@@ -75,7 +75,7 @@ pub struct Members {
     pub ids: Vec<u64>,
     pub production: Production,
     /// The last field, so that it is removed after the processes have ended.
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl Members {
@@ -83,7 +83,7 @@ impl Members {
     pub fn new(programs: &[&Path]) -> Result<Members, BoxError> {
         let folder = TempDir::new("bench-failover");
         let members = programs.iter().enumerate().map(|(number, program)| new_member(number, program, folder.path()));
-        Ok(Members { cluster: Cluster::new(members), ids: Vec::new(), production: Production::init()?, _folder: folder })
+        Ok(Members { cluster: Cluster::new(members), ids: Vec::new(), production: Production::init()?, folder })
     }
 
     /// Starts the cluster, and lets member 0 lead it.
@@ -98,6 +98,16 @@ impl Members {
         insist(async || self.production.enable_auth(&client_url(0)).await).await?;
         await_rest(&self.cluster).await?;
         insist(async || self.move_leader(0).await).await
+    }
+
+    /// Prepares a further member, which will be a learner. It is not started yet, so the caller can change it.
+    pub async fn add_learner(&mut self) -> Result<&mut Member, BoxError> {
+        let number = self.cluster.len();
+        let mut learner = new_member(number, &self.cluster[0].binary, self.folder.path());
+        self.production.configure_learner(&mut learner, &self.cluster)?;
+        // etcd refuses until its members have been connected for some seconds.
+        insist(async || announce(&client_url(0), &learner).await).await?;
+        Ok(self.cluster.entry(number).or_insert(learner))
     }
 
     async fn await_reads(&mut self, member: usize) -> Result<(), BoxError> {

@@ -27,6 +27,9 @@ pub enum FaultKind {
     MemoryLimit,
     FreeSpace,
     Crowd(CrowdKind),
+    StarvedStart,
+    DistantRestart,
+    SlowNewcomer,
 }
 
 /// Which disks are slow, and what else happens.
@@ -44,12 +47,14 @@ pub enum CrowdKind {
     Tls,
     Logins,
     Watchers,
+    /// They are connected to all members, which are then killed and started again.
+    Returning,
 }
 
 impl FaultKind {
     /// Whether an experiment uses all the CPU time that it can get, so that no other may run beside it.
     pub fn needs_whole_machine(self) -> bool {
-        matches!(self, FaultKind::BusyNeighbour | FaultKind::Crowd(_))
+        matches!(self, FaultKind::BusyNeighbour | FaultKind::Crowd(_) | FaultKind::SlowNewcomer)
     }
 }
 
@@ -59,7 +64,7 @@ const CROWD_SIZES: &[u64] = &[100, 300, 1000, 3000, 10_000];
 
 pub fn all() -> Vec<Curve> {
     use FaultKind::*;
-    let others: [(&str, &str, FaultKind, &str, &[u64]); 11] = [
+    let others: [(&str, &str, FaultKind, &str, &[u64]); 15] = [
         ("network", "round-trip", RoundTrip, "round trip, ms", &[10, 50, 100, 200, 350, 500]),
         ("network", "lost-packets", LostPackets, "lost packets, %", &[1, 2, 5, 10, 15, 20, 30, 40]),
         ("network", "flapping-link", Flapping(&[1]), "period, ms", PERIOD_MS),
@@ -71,6 +76,10 @@ pub fn all() -> Vec<Curve> {
         ("crowds", "crowd-tls", Crowd(CrowdKind::Tls), "TLS clients", CROWD_SIZES),
         ("crowds", "crowd-logins", Crowd(CrowdKind::Logins), "logins", CROWD_SIZES),
         ("crowds", "crowd-watchers", Crowd(CrowdKind::Watchers), "resuming watchers", CROWD_SIZES),
+        ("starts", "start-starved", StarvedStart, "millicores per member", &[320, 160, 80, 40, 20, 14]),
+        ("starts", "start-slow-link", DistantRestart, "round trip, ms", &[100, 350, 500, 700, 1100, 1500]),
+        ("starts", "start-slow-disk", SlowNewcomer, "sync, ms", &[10, 100, 300, 500, 1000]),
+        ("starts", "start-crowd", Crowd(CrowdKind::Returning), "returning clients", CROWD_SIZES),
     ];
     let others = others.map(|(group, name, fault, unit, steps)| Curve { name: name.into(), group, fault, unit, steps });
     disk_curves().into_iter().chain(others).collect()

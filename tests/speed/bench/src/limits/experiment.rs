@@ -58,6 +58,9 @@ pub async fn run(curve: &str, step: u64, server: &Path, clients: &Path, logs: &P
             FaultKind::MemoryLimit => measure(site, faults::MemoryLimit::new(step)?).await,
             FaultKind::FreeSpace => measure(site, faults::FreeSpace::new(site, step)).await,
             FaultKind::Crowd(kind) => measure(site, faults::Crowd::new(site, kind, step)).await,
+            FaultKind::StarvedStart => measure(site, faults::StarvedStart::new(step)?).await,
+            FaultKind::DistantRestart => measure(site, faults::DistantRestart::new(step)?).await,
+            FaultKind::SlowNewcomer => measure(site, faults::SlowNewcomer::new(site, step)?).await,
         }
     };
     println!("{}", timeout(TIMEOUT, experiment).await.map_err(|_| "the experiment has not ended in time")??);

@@ -25,9 +25,18 @@ pub struct CpuQuota {
 
 impl CpuQuota {
     pub fn new(millicores: u64) -> io::Result<CpuQuota> {
-        let cgroups = (0..COUNT).map(|_| CpuCgroup::create()).collect::<io::Result<Vec<_>>>()?;
+        CpuQuota::for_members(COUNT, millicores)
+    }
+
+    fn for_members(count: usize, millicores: u64) -> io::Result<CpuQuota> {
+        let cgroups = (0..count).map(|_| CpuCgroup::create()).collect::<io::Result<Vec<_>>>()?;
         cgroups.iter().try_for_each(|cgroup| cgroup.set_quota(START_MILLICORES))?;
-        Ok(CpuQuota { millicores, cgroups, began: Instant::now(), used_before: Vec::new() })
+        Ok(CpuQuota { millicores, cgroups, began: Instant::now(), used_before: vec![Duration::ZERO; count] })
+    }
+
+    fn begin(&mut self) -> io::Result<()> {
+        self.began = Instant::now();
+        self.cgroups.iter().try_for_each(|cgroup| cgroup.set_quota(self.millicores))
     }
 }
 
@@ -38,10 +47,9 @@ impl Fault for CpuQuota {
     }
 
     async fn cause(&mut self, members: &mut Members) -> Result<(), BoxError> {
-        self.began = Instant::now();
-        for (member, cgroup) in self.cgroups.iter().enumerate() {
-            cgroup.set_quota(self.millicores)?;
-            self.used_before.push(Usage::of(members.cluster[member].pid()?)?.cpu);
+        self.begin()?;
+        for (member, used) in members.cluster.members().zip(&mut self.used_before) {
+            *used = Usage::of(member.pid()?)?.cpu;
         }
         Ok(())
     }
@@ -55,5 +63,33 @@ impl Fault for CpuQuota {
         // A process needs CPU time even to end.
         self.cgroups.iter().try_for_each(|cgroup| cgroup.set_quota(START_MILLICORES))?;
         confirm_cgroups(members, |member| &self.cgroups[member].group)
+    }
+}
+
+/// Five members start again with the quota, so they must pay for all their handshakes from it.
+pub struct StarvedStart(CpuQuota);
+
+impl StarvedStart {
+    pub fn new(millicores: u64) -> io::Result<StarvedStart> {
+        CpuQuota::for_members(StarvedStart::MEMBERS, millicores).map(StarvedStart)
+    }
+}
+
+impl Fault for StarvedStart {
+    const MEMBERS: usize = 5;
+
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        self.0.adapt(number, member)
+    }
+
+    async fn cause(&mut self, members: &mut Members) -> Result<(), BoxError> {
+        members.cluster.kill_all()?;
+        self.0.begin()?;
+        Ok(members.cluster.start_all()?)
+    }
+
+    /// All CPU time of the processes counts, so this also confirms that they have had the quota from their start.
+    async fn finish(&mut self, members: &mut Members, report: &mut Report) -> Result<(), BoxError> {
+        self.0.finish(members, report).await
     }
 }

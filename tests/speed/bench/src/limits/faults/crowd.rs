@@ -4,7 +4,7 @@
 
 use super::{Fault, LEADER, Load, Site, confirm};
 use crate::BoxError;
-use crate::failover::members::{Members, client_url};
+use crate::failover::members::{COUNT, Members, client_url};
 use crate::limits::clients::{Clients, Report};
 use crate::limits::curves::CrowdKind;
 use std::path::PathBuf;
@@ -50,6 +50,7 @@ impl Fault for Crowd {
             CrowdKind::Tls => ("tls", client_url(LEADER)),
             CrowdKind::Logins => ("logins", client_url(LEADER)),
             CrowdKind::Watchers => ("watchers", client_url(LEADER)),
+            CrowdKind::Returning => ("returning", Vec::from_iter((0..COUNT).map(client_url)).join(",")),
         };
         let arguments = [
             "crowd".to_owned(),
@@ -62,8 +63,13 @@ impl Fault for Crowd {
         Ok(())
     }
 
-    async fn cause(&mut self, _: &mut Members) -> Result<(), BoxError> {
-        self.clients()?.start().await
+    async fn cause(&mut self, members: &mut Members) -> Result<(), BoxError> {
+        if self.kind != CrowdKind::Returning {
+            return self.clients()?.start().await;
+        }
+        members.cluster.kill_all()?;
+        self.clients()?.start().await?;
+        Ok(members.cluster.start_all()?)
     }
 
     async fn finish(&mut self, _: &mut Members, report: &mut Report) -> Result<(), BoxError> {

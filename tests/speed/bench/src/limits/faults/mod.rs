@@ -6,14 +6,16 @@ mod disks;
 mod memory;
 pub mod neighbour;
 mod network;
+mod newcomer;
 mod space;
 
-pub use cpu::CpuQuota;
+pub use cpu::{CpuQuota, StarvedStart};
 pub use crowd::Crowd;
 pub use disks::SlowDisks;
 pub use memory::MemoryLimit;
 pub(super) use neighbour::BusyNeighbour;
-pub use network::{Flapping, LostPackets, RoundTrip};
+pub use network::{DistantRestart, Flapping, LostPackets, RoundTrip};
+pub use newcomer::SlowNewcomer;
 pub use space::FreeSpace;
 
 use super::clients::Report;

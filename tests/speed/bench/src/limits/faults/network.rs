@@ -41,6 +41,48 @@ impl Fault for RoundTrip {
     }
 }
 
+/// A follower is killed and started again, while all members are far apart. So each of its connections needs a slow handshake.
+pub struct DistantRestart {
+    distance: RoundTrip,
+    connections_before: u64,
+}
+
+impl DistantRestart {
+    /// The load's watcher is at this member. So requests fail until it is back, although the other clients avoid it.
+    const FOLLOWER: usize = COUNT - 1;
+
+    pub fn new(millis: u64) -> io::Result<DistantRestart> {
+        Ok(DistantRestart { distance: RoundTrip::new(millis)?, connections_before: 0 })
+    }
+
+    /// The number of connections that were opened to the other members.
+    fn connections(&self) -> u64 {
+        self.distance.links[..DistantRestart::FOLLOWER].iter().map(Link::connections).sum()
+    }
+}
+
+impl Fault for DistantRestart {
+    fn adapt(&self, number: usize, member: &mut Member) -> Result<(), BoxError> {
+        self.distance.adapt(number, member)
+    }
+
+    async fn cause(&mut self, members: &mut Members) -> Result<(), BoxError> {
+        self.distance.cause(members).await?;
+        members.cluster[DistantRestart::FOLLOWER].kill()?;
+        self.connections_before = self.connections();
+        Ok(members.cluster[DistantRestart::FOLLOWER].start()?)
+    }
+
+    async fn finish(&mut self, members: &mut Members, report: &mut Report) -> Result<(), BoxError> {
+        confirm(self.connections() > self.connections_before, "no connection was opened over the slow links")?;
+        self.distance.finish(members, report).await
+    }
+
+    fn aims_at_roles(&self) -> bool {
+        true
+    }
+}
+
 /// Packets are lost at random, in both directions of all links.
 pub struct LostPackets {
     percent: u64,
