@@ -51,6 +51,14 @@ pub fn resources() -> Vec<Suite> {
             "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 1024 --database-mib 2048 --seconds 60",
         ),
+        suite("bench-setup", "the benchmarks can run Quorate and etcd with the settings that `etcdutl init` writes")
+            .outer(&["tests/speed/bench", "tests/support/testkit/src/production.rs", "crates/tools/etcdutl/src/setup"])
+            .needs(&[Installed("references")])
+            .short(
+                Shared,
+                "{debug}/bench compare --server ours={checked}/etcd --server 3.7={cache}/references/3.7/etcd \\
+                 --rows spread-put-100 --rounds 1 --seconds 0.2",
+            ),
         suite("misbehaving-clients", "clients that don't read, don't finish or leak harm nobody else, by any call")
             .needs(&[Root])
             .full(Alone, "tests/faults/misbehaving-clients/run --ours {release} --full"),
@@ -103,15 +111,7 @@ pub fn figures() -> Vec<Suite> {
             ),
         suite("limits", "figures: Quorate breaks no earlier than etcd as disks, links, resources or crowds get worse")
             .only_by_name()
-            .needs(&[
-                Root,
-                Disk,
-                Program("nft"),
-                Program("cc"),
-                Program("openssl"),
-                Installed("references"),
-                Installed("limits"),
-            ])
+            .needs(&[Root, Disk, Program("nft"), Program("cc"), Installed("references"), Installed("limits")])
             .full(
                 Alone,
                 "{release}/bench limits --server Quorate={release}/etcd --server etcd={cache}/references/3.7/etcd \\
@@ -125,7 +125,9 @@ pub fn figures() -> Vec<Suite> {
                 "export PATH=$PATH:{cache}/bin
                  servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
                  bench() { {release}/bench \"$@\" \"${servers[@]}\"; }
-                 bench compare --server echo=echo --rows all --rounds 1 --seconds 1
+                 bench compare --rows all --rounds 1 --seconds 1
+                 # The echo server, which shows the least cost of a call, has no TLS.
+                 bench compare --server echo=echo --plain --rows range-100 --rounds 1 --seconds 1
                  bench kubernetes --load b --fraction 0.02 --minutes 2 --compact-every 15 --interval 10 \\
                      --directory {cache}/kubernetes-load
                  bench database --keys 200000 --maintenance
