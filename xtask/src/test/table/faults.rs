@@ -88,7 +88,7 @@ pub fn faults() -> Vec<Suite> {
                 Shared,
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
                  {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000 \\
-                 --seed $(seeds 1)",
+                 --production --seed $(seeds 1)",
             ),
         suite(
             "doctor",

@@ -6,8 +6,10 @@ use client::rpc::etcdserverpb::kv_client::KvClient;
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use client::rpc::etcdserverpb::watch_client::WatchClient;
+use hyper_util::rt::TokioIo;
 use proto::etcdserverpb::*;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
@@ -30,6 +32,22 @@ impl MemberClient {
     pub fn new(url: &str, limit: Duration) -> Result<MemberClient, crate::BoxError> {
         let endpoint = Endpoint::from_shared(url.to_owned())?.connect_timeout(CONNECT).tcp_nodelay(true);
         Ok(MemberClient { channel: endpoint.connect_lazy(), limit, session: Session::default() })
+    }
+
+    /// Like [`MemberClient::new`], for a URL with `https`.
+    pub fn with_tls(url: &str, limit: Duration, connector: &tls::Connector) -> Result<MemberClient, crate::BoxError> {
+        let address = url.strip_prefix("https://").ok_or("the URL has no TLS")?.to_owned();
+        let connector = connector.clone();
+        let sockets = tower::service_fn(move |_: http::Uri| {
+            let (address, connector) = (address.clone(), connector.clone());
+            async move {
+                let socket = TcpStream::connect(&address).await?;
+                socket.set_nodelay(true)?;
+                Ok::<_, std::io::Error>(TokioIo::new(connector.connect(&address, socket).await?))
+            }
+        });
+        let endpoint = Endpoint::from_shared(url.to_owned())?.connect_timeout(CONNECT);
+        Ok(MemberClient { channel: endpoint.connect_with_connector_lazy(sockets), limit, session: Session::default() })
     }
 
     /// The same connection with another time limit.

@@ -3,7 +3,7 @@
 use super::arguments::{Arguments, count, list, option, seed, suite, switch};
 use e2e::BoxError;
 use e2e::cluster::bounded;
-use e2e::cluster::faults::isolated::{ClusterOptions, DiskKind};
+use e2e::cluster::faults::isolated::{ClusterOptions, DiskKind, Program};
 use e2e::cluster::faults::phase::{self, Phase};
 use e2e::cluster::faults::{DISKS, Fault, NETWORK, sizes};
 use std::time::{Duration, Instant};
@@ -36,6 +36,7 @@ pub fn command() -> clap::Command {
                 .value_parser(["strict", "journal", "lying"])
                 .default_value("strict"),
             switch("no-progress-requests", "Watchers do not ask for progress notifications"),
+            switch("production", "The members have the settings of `etcdutl init`: TLS, users, autopilot and archive"),
             seed(),
         ])
         .after_help(PHASES)
@@ -52,17 +53,17 @@ pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
 }
 
 async fn run_phase(name: &str, arguments: &Arguments) -> Result<usize, BoxError> {
-    let binary = arguments.ours()?;
+    let program = Program { binary: arguments.ours()?, is_production: arguments.is_set("production") };
     match name {
         "sizes" => {
             let mut violations = 0;
             for size in arguments.values("sizes")? {
-                violations += counted(sizes::survives(&binary, size).await);
+                violations += counted(sizes::survives(&program, size).await);
             }
             Ok(violations)
         }
-        "split" => Ok(counted(sizes::split_of_four(&binary).await)),
-        name => phase::run(&phase(name, arguments)?).await,
+        "split" => Ok(counted(sizes::split_of_four(&program).await)),
+        name => phase::run(&phase(name, program, arguments)?).await,
     }
 }
 
@@ -76,7 +77,7 @@ fn counted(done: Result<(), BoxError>) -> usize {
     }
 }
 
-fn phase(name: &str, arguments: &Arguments) -> Result<Phase, BoxError> {
+fn phase(name: &str, program: Program, arguments: &Arguments) -> Result<Phase, BoxError> {
     let (name, size, disk, proxies, faults) = match name {
         "network5" => ("network5", 5, DiskKind::Plain, true, NETWORK.to_vec()),
         "network3" => ("network3", 3, DiskKind::Plain, true, NETWORK.to_vec()),
@@ -89,7 +90,7 @@ fn phase(name: &str, arguments: &Arguments) -> Result<Phase, BoxError> {
     let holds = if name == "stall3" { STALL_MILLIS..STALL_MILLIS + 1 } else { holds / 4..holds };
     // A small count, so that snapshots occur during the run.
     let extra = ["--snapshot-count", "1000", "--max-wals", "2", "--max-snapshots", "2"].map(str::to_owned).to_vec();
-    let form = ClusterOptions { binary: arguments.ours()?, size, disk, proxies, extra, seed: arguments.value("seed")? };
+    let form = ClusterOptions { program, size, disk, proxies, extra, seed: arguments.value("seed")? };
     let asks_progress = !arguments.is_set("no-progress-requests");
     let rounds = if name == "stall3" { 1 } else { arguments.value("rounds")? };
     Ok(Phase { name, form, faults, rounds, holds, asks_progress })

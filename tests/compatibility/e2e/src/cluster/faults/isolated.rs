@@ -10,7 +10,8 @@ use crate::cluster::member;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use testkit::cluster::{Address, Cluster};
+use testkit::cluster::{Address, Cluster, Member};
+use testkit::production::{ClientFiles, Production};
 
 /// The timeout of calls by the tests.
 const CALL: Duration = Duration::from_secs(3);
@@ -78,10 +79,18 @@ impl Drop for SmallDisk {
     }
 }
 
+/// Quorate's server, and how it is configured.
+#[derive(Clone, Debug)]
+pub struct Program {
+    pub binary: PathBuf,
+    /// Whether the members have the [production configuration](testkit::production), from the `etcdutl` beside the server.
+    pub is_production: bool,
+}
+
 /// The options of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
-    pub binary: PathBuf,
+    pub program: Program,
     pub size: usize,
     pub disk: DiskKind,
     pub proxies: bool,
@@ -96,13 +105,18 @@ pub struct IsolatedCluster {
     pub proxies: Vec<Proxy>,
     pub disks: Vec<MemberDisk>,
     pub network: Network,
+    /// With the connector that presents root's certificate.
+    production: Option<(Production, tls::Connector)>,
 }
 
 impl IsolatedCluster {
     /// Starts all members for the first time and waits until each responds.
     pub async fn form(options: &ClusterOptions, folder: &Path) -> Result<IsolatedCluster, BoxError> {
         let network = Network::new(options.size)?;
-        let mut cluster = IsolatedCluster { members: Cluster::default(), proxies: vec![], disks: vec![], network };
+        let mut cluster =
+            IsolatedCluster { members: Cluster::default(), proxies: vec![], disks: vec![], network, production: None };
+        let Program { binary, is_production } = &options.program;
+        let mut processes = Vec::new();
         for number in 0..options.size {
             let dir = folder.join(format!("m{number}"));
             cluster.disks.push(match options.disk {
@@ -111,7 +125,7 @@ impl IsolatedCluster {
                 DiskKind::Small(mebibytes) => MemberDisk::Small(SmallDisk::new(&dir, mebibytes)?),
             });
             let address = Address::new(cluster.network.address(number), 2379, 2380);
-            let mut member = member::new(&format!("m{number}"), &options.binary, address, folder)?.with(&options.extra);
+            let mut member = member::new(&format!("m{number}"), binary, address, folder)?.with(&options.extra);
             // Not `ip netns exec`, which gives each process its own mounts, so that none could be unmounted.
             let enter = ["nsenter".to_owned(), format!("--net=/run/netns/{}", cluster.network.namespace(number))];
             member.wrap(&enter);
@@ -119,11 +133,23 @@ impl IsolatedCluster {
                 member.advertised.peer_port = 2381;
                 cluster.proxies.push(Proxy::start(&enter, &member)?);
             }
-            cluster.members.insert(number, ConnectedMember::new(member, CALL)?);
+            processes.push(member);
         }
-        cluster.members.set_initial_cluster();
+        let mut processes = Cluster::new(processes);
+        if *is_production {
+            cluster.production = Some(configure_production(&mut processes, &binary.with_file_name("etcdutl"))?);
+        }
+        for (number, process) in std::mem::take(&mut *processes) {
+            let client = cluster.connect(&process.client_url(), CALL)?;
+            cluster.members.insert(number, ConnectedMember { process, client });
+        }
         connected::start(&mut cluster.members).await?;
         Ok(cluster)
+    }
+
+    /// A client with a connection of its own for each member. `limit` is the timeout of calls.
+    pub fn new_clients(&self, limit: Duration) -> Result<Vec<MemberClient>, BoxError> {
+        self.members.members().map(|member| self.connect(&member.client_url(), limit)).collect()
     }
 
     pub fn size(&self) -> usize {
@@ -139,7 +165,22 @@ impl IsolatedCluster {
         &self.members[member].client
     }
 
-    pub fn urls(&self) -> Vec<String> {
-        self.members.members().map(|member| member.client_url()).collect()
+    fn connect(&self, url: &str, limit: Duration) -> Result<MemberClient, BoxError> {
+        match &self.production {
+            Some((_, connector)) => MemberClient::with_tls(url, limit, connector),
+            None => MemberClient::new(url, limit),
+        }
     }
+}
+
+fn configure_production(
+    members: &mut Cluster<Member>,
+    etcdutl: &Path,
+) -> Result<(Production, tls::Connector), BoxError> {
+    let hosts = Vec::from_iter(members.members().map(|member| member.advertised.host.as_str()));
+    let production = Production::init(etcdutl, &hosts)?;
+    production.configure(members)?;
+    let ClientFiles { ca, cert, key } = production.client_files();
+    let settings = tls::Settings { trusted_ca: ca, cert, key, ..tls::Settings::default() };
+    Ok((production, tls::Connector::new(&settings, &[b"h2".as_slice()])?))
 }

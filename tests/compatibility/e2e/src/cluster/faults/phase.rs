@@ -3,7 +3,6 @@
 
 use super::isolated::{ClusterOptions, IsolatedCluster};
 use crate::BoxError;
-use crate::cluster::client::MemberClient;
 use crate::cluster::faults::{self, Fault};
 use crate::cluster::load::{self, Shared, Tasks, watcher};
 use crate::cluster::{RECOVERY, connected, keep_logs, member};
@@ -41,7 +40,7 @@ pub struct Phase {
 pub async fn run(phase: &Phase) -> Result<usize, BoxError> {
     let began = Instant::now();
     let scratch = TempDir::new(&format!("faults-{}", phase.name));
-    println!("{}: {} members of {}", phase.name, phase.form.size, phase.form.binary.display());
+    println!("{}: {} members of {}", phase.name, phase.form.size, phase.form.program.binary.display());
     let mut cluster = IsolatedCluster::form(&phase.form, scratch.path()).await?;
     println!("    started in {:.1} s", began.elapsed().as_secs_f64());
     let shared = Shared::default();
@@ -80,7 +79,7 @@ pub async fn run(phase: &Phase) -> Result<usize, BoxError> {
 
 fn start_load(cluster: &IsolatedCluster, shared: &Shared, phase: &Phase) -> Result<Tasks, BoxError> {
     let mut tasks = Tasks::default();
-    let members = || cluster.urls().iter().map(|url| MemberClient::new(url, TIMEOUT)).collect::<Result<Vec<_>, _>>();
+    let members = || cluster.new_clients(TIMEOUT);
     for client in 0..CLIENTS {
         tasks.clients.spawn(load::client(members()?, shared.clone(), phase.form.seed * 1000 + client as u64, PACE));
     }

@@ -1,11 +1,10 @@
 //! Clusters of other sizes start and survive the loss of a minority. One of four members that is split into halves only
 //! serves requests that need no majority.
 
-use super::isolated::{ClusterOptions, DiskKind, IsolatedCluster};
+use super::isolated::{ClusterOptions, DiskKind, IsolatedCluster, Program};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::{connected, hashes, keep_logs};
-use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
 
@@ -14,9 +13,9 @@ const REFUSAL: Duration = Duration::from_secs(20);
 /// How long the remaining members may take to accept writes.
 const TAKEOVER: Duration = Duration::from_secs(30);
 
-async fn form(binary: &Path, size: usize, scratch: &TempDir) -> Result<IsolatedCluster, BoxError> {
+async fn form(program: &Program, size: usize, scratch: &TempDir) -> Result<IsolatedCluster, BoxError> {
     let form = ClusterOptions {
-        binary: binary.to_owned(),
+        program: program.clone(),
         size,
         disk: DiskKind::Plain,
         proxies: false,
@@ -28,10 +27,10 @@ async fn form(binary: &Path, size: usize, scratch: &TempDir) -> Result<IsolatedC
 
 /// A cluster of this size loses a minority that includes the leader, continues, and recovers. A cluster of two stops
 /// accepting writes until the lost member is back.
-pub async fn survives(binary: &Path, size: usize) -> Result<(), BoxError> {
+pub async fn survives(program: &Program, size: usize) -> Result<(), BoxError> {
     let began = Instant::now();
     let scratch = TempDir::new(&format!("size-{size}"));
-    let mut cluster = form(binary, size, &scratch).await?;
+    let mut cluster = form(program, size, &scratch).await?;
     let formed = began.elapsed().as_secs_f64();
     let done = lose_and_return(&mut cluster).await;
     if done.is_err() {
@@ -123,9 +122,9 @@ async fn refuses(client: &MemberClient) -> Result<(), BoxError> {
 
 /// Splits four members into halves. Neither accepts writes, both respond to serializable reads, and together they
 /// continue.
-pub async fn split_of_four(binary: &Path) -> Result<(), BoxError> {
+pub async fn split_of_four(program: &Program) -> Result<(), BoxError> {
     let scratch = TempDir::new("split");
-    let mut cluster = form(binary, 4, &scratch).await?;
+    let mut cluster = form(program, 4, &scratch).await?;
     let done = split_and_heal(&mut cluster).await;
     if done.is_err() {
         keep_logs(scratch.path());

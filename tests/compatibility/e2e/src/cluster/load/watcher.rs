@@ -188,6 +188,8 @@ fn revision_of(event: &Event) -> i64 {
 
 fn change(event: &Event) -> Change {
     let kv = event.kv.clone().unwrap_or_default();
-    let value = if event.event_type == EventType::Put as i32 { decode(&kv.value) } else { None };
+    // The members' own keys have values such as the cluster's size, which would look like a second write of a client's value.
+    let has_value = event.event_type == EventType::Put as i32 && !kv.key.starts_with(b"/quorate/");
+    let value = if has_value { decode(&kv.value) } else { None };
     Change { key: String::from_utf8_lossy(&kv.key).into_owned(), value }
 }
