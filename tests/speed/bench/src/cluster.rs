@@ -63,7 +63,7 @@ impl Transport {
         format!("{}://127.0.0.1:{port}", self.scheme().name())
     }
 
-    fn http_url(self, client_port: u16) -> String {
+    pub(crate) fn http_url(self, client_port: u16) -> String {
         self.url(if self == Transport::Plain { client_port } else { client_port + 2 })
     }
 }

@@ -9,7 +9,7 @@ pub fn command() -> Command {
     Command::new("bench")
         .about("Measures etcd servers under load")
         .subcommand_required(true)
-        .subcommands([run(), compare(), sweep(), plot(), auth(), kubernetes(), database()])
+        .subcommands([run(), compare(), sweep(), plot(), auth(), kubernetes(), interfaces(), database()])
         .subcommands([overload(), fairness(), failover(), echo()])
         .subcommands(limits_commands())
 }
@@ -85,6 +85,19 @@ fn kubernetes() -> Command {
         .args([load, report.conflicts_with_all(["load", "server"])])
         .args([port(), server().required(false).required_unless_present("report")])
         .args(details.map(|detail| detail.requires("load")))
+}
+
+fn interfaces() -> Command {
+    let rows = "patterns for INTERFACE/NAME or INTERFACE/NAME@SIZE, separated by commas; * stands for any text";
+    Command::new("interfaces")
+        .about("Compares the CPU time of every call and command, on a small input and on a large one")
+        .after_help("Needs a network namespace that has only loopback.")
+        .arg(server().help("NAME=PROGRAM; first the measured etcd, then the reference; their tools are beside them"))
+        .arg(Arg::new("v2-reference").long("v2-reference").help("the program of etcd 3.5, for the rows of the v2 API"))
+        .arg(option("rows", "*", rows))
+        .arg(switch("small", "leave out the large inputs"))
+        .arg(Arg::new("table").long("table").help("a file with other rows, in the notation of interfaces/rows.txt"))
+        .args([seconds("0.06"), rounds("3"), port()])
 }
 
 fn database() -> Command {

@@ -6,6 +6,7 @@
 //! and [`table`] prints their figures side by side. A [`sweep`] repeats a measurement at growing sizes and draws the results with
 //! [`plot`]. [`auth`] measures the cost of authentication, and [`overload`] what one caller can do to the others.
 //! [`failover`] measures what clients notice when a member fails, and [`limits`] which server breaks first as things get worse.
+//! [`interfaces`] compares the CPU time of every call and command.
 //!
 //! [`micro`] is a program of its own: it counts the instructions of small pieces of code. [`usage`] reads the resources that a process
 //! has used. [`echo`] is a minimal gRPC server to compare with.
@@ -17,6 +18,7 @@ pub mod cluster;
 pub mod echo;
 pub mod failover;
 pub mod grpc;
+pub mod interfaces;
 pub mod limits;
 mod link;
 pub mod load;

@@ -3,6 +3,7 @@
 //! authentication, and `bench kubernetes` that of a large Kubernetes cluster. `bench database` measures starts and
 //! maintenance with a very large database. `bench overload` and `bench fairness` measure what one caller can do to the others.
 //! `bench failover` measures what clients notice when a member fails, and `bench limits` which server breaks first as things get worse.
+//! `bench interfaces` compares the CPU time of every call and command.
 
 mod command_line;
 
@@ -11,6 +12,7 @@ use bench::auth;
 use bench::client::{Dataset, Operation};
 use bench::cluster::{Target, Transport};
 use bench::failover::{self, Event};
+use bench::interfaces;
 use bench::limits::{self, experiment, neighbour};
 use bench::load::{self, Load, Pace, Until};
 use bench::measurement::kubernetes::{self, Incident, Plan};
@@ -195,6 +197,20 @@ async fn kubernetes_load(matches: &ArgMatches) -> Result<bool, BoxError> {
     kubernetes::run(&options, &targets).await
 }
 
+async fn interface_costs(matches: &ArgMatches) -> Result<bool, BoxError> {
+    let options = interfaces::Options {
+        servers: &targets(matches)?.try_into().map_err(|_| "give --server twice")?,
+        v2_reference: matches.get_one::<String>("v2-reference").map(Path::new),
+        table: matches.get_one::<String>("table").map(Path::new),
+        rows: text(matches, "rows"),
+        omits_large_inputs: matches.get_flag("small"),
+        rounds: number::<NonZeroUsize>(matches, "rounds")?.get(),
+        turn: Duration::try_from_secs_f64(number(matches, "seconds")?)?,
+        port: number(matches, "port")?,
+    };
+    interfaces::run(&options).await
+}
+
 async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
     let dataset = Dataset { keys: number(matches, "keys")?, value_bytes: number(matches, "value-bytes")? };
     if dataset.keys == 0 {
@@ -295,6 +311,7 @@ fn main() -> Result<ExitCode, BoxError> {
             return kubernetes::report(Path::new(text(matches, "report"))).map(exit_code);
         }
         Some(("kubernetes", matches)) => return runtime.block_on(kubernetes_load(matches)).map(exit_code),
+        Some(("interfaces", matches)) => return runtime.block_on(interface_costs(matches)).map(exit_code),
         Some(("database", matches)) => runtime.block_on(database(matches))?,
         Some(("overload", matches)) => return runtime.block_on(overload(matches)).map(exit_code),
         Some(("fairness", matches)) => return runtime.block_on(fair_share(matches)).map(exit_code),
