@@ -117,6 +117,14 @@ pub fn figures() -> Vec<Suite> {
                 "{release}/bench limits --server Quorate={release}/etcd --server etcd={cache}/references/3.7/etcd \\
                  --clients {cache}/bin/limits-clients --directory {cache}/limits",
             ),
+        suite("interfaces", "figures: the CPU time of every call, command and proxy, compared with etcd")
+            .only_by_name()
+            .needs(&[Disk, Installed("references")])
+            .full(
+                Alone,
+                "{release}/bench interfaces --server ours={release}/etcd --server etcd={cache}/references/3.7/etcd \\
+                 --v2-reference {cache}/references/3.5/etcd",
+            ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
             .only_by_name()
             .needs(&[Root, Disk, Program("nft"), Program("mkfs.ext4"), Installed("references"), Installed("benchmark")])
