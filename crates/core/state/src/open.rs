@@ -42,7 +42,6 @@ impl OpenReason {
 }
 
 pub(crate) fn open(options: StateOptions, reason: OpenReason) -> Result<State> {
-    let config = ApplyConfig::of(&options);
     let store_options = Options {
         cache_bytes: options.cache_bytes,
         overlay_bytes_max: options.unwritten_bytes_max,
@@ -50,19 +49,23 @@ pub(crate) fn open(options: StateOptions, reason: OpenReason) -> Result<State> {
         checksums_path: options.checksums_path.clone(),
         index_path: options.index_path.clone(),
         index_changes_min: options.index_changes_min,
-        loads_keys: options.loads_keys,
         ..Options::default()
     };
     if reason == OpenReason::Snapshot {
         tracing::info!("restoring mvcc store");
     }
-    let mut store = Store::open(options.disk.clone(), &options.db_path, store_options)?;
+    let store = Store::open(options.disk.clone(), &options.db_path, store_options)?;
     if reason == OpenReason::Snapshot {
         tracing::info!("applySnapshot: opened snapshot backend");
         tracing::info!("consistent-index" = store.image().applied().index, "restored mvcc store");
     }
+    on_store(store, &options, reason)
+}
+
+pub(crate) fn on_store(mut store: Store, options: &StateOptions, reason: OpenReason) -> Result<State> {
+    let config = ApplyConfig::of(options);
     let snapshot_index = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
-    let mut tables = load(&mut store, &options, reason)?;
+    let mut tables = load(&mut store, options, reason)?;
     if reason == OpenReason::Snapshot {
         versions::check_own(tables.versions.cluster, config.release)?;
         versions::check_received_storage(&tables.versions, config.release)?;

@@ -33,8 +33,6 @@ pub struct StateOptions {
     pub index_path: Option<PathBuf>,
     /// The key index file is not rewritten until it has collected this many changes.
     pub index_changes_min: u64,
-    /// See [`mvcc::Options::loads_keys`].
-    pub loads_keys: bool,
     /// The id of this member.
     pub member_id: u64,
     /// The v2 part of the newest valid raft snapshot; `None` if the log starts at 1.
@@ -65,7 +63,6 @@ impl StateOptions {
             checksums_path: None,
             index_path: None,
             index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
-            loads_keys: true,
             member_id,
             v2_snapshot: None,
             snapshot_conf_state: None,

@@ -43,6 +43,12 @@ impl State {
         crate::open::open(options, OpenReason::Start)
     }
 
+    /// Like [`State::open`], for a database that is open already and has no uncommitted changes. The options that concern
+    /// its files and its memory have no effect.
+    pub fn on_store(store: mvcc::Store, options: &StateOptions) -> Result<State> {
+        crate::open::on_store(store, options, OpenReason::Start)
+    }
+
     /// Opens another state and, if that succeeds, replaces this one with it. Existing readers return the new state;
     /// existing views keep the old one.
     pub fn replace(&mut self, options: StateOptions) -> Result<()> {

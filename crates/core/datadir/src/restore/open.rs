@@ -41,12 +41,12 @@ pub(super) fn open_store(disk: &Arc<dyn Disk>, path: &Path, options: mvcc::Optio
     })
 }
 
-/// Changes a database outside any entry, and commits that. The store shows no keys.
+/// Changes a database outside any entry, and commits that. Also returns the store, which shows no keys.
 pub(super) fn edit_store<T>(
     disk: &Arc<dyn Disk>,
     path: &Path,
     edit: impl FnOnce(&mut Store) -> mvcc::Result<T>,
-) -> Result<T, ToolError> {
+) -> Result<(T, Store), ToolError> {
     let options =
         mvcc::Options { write_term: has_term_key(disk, path)?, loads_keys: false, ..mvcc::Options::default() };
     let mut store = open_store(disk, path, options)?;
@@ -55,7 +55,7 @@ pub(super) fn edit_store<T>(
         let committed = job.run()?;
         store.committed(committed);
     }
-    Ok(result)
+    Ok((result, store))
 }
 
 /// Whether the database contains the key `term`, which identifies the schema of 3.5 and later. A database of 3.4 stays

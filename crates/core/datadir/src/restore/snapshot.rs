@@ -116,14 +116,14 @@ fn check(options: &RestoreOptions) -> Result<(MemberDir, Vec<Member>, u64), Tool
 /// Turns a directory that contains only a database into a member's data directory.
 fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own: u64) -> Result<Restored, ToolError> {
     let last = EntryId { term: TERM, index: members.len() as u64 };
-    let (bumped, old_ids) = edit_store(&options.disk, &dir.db(), |store| {
+    let ((bumped, old_ids), store) = edit_store(&options.disk, &dir.db(), |store| {
         let old_ids = replace_members(store, &members, last)?;
         Ok((options.bump.apply(store)?, old_ids))
     })?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let by_default = bumped.filter(|_| options.bump == Bump::Default);
     let cluster_id = by_default.map_or(cluster_id(&ids), |bumped| restored_cluster_id(cluster_id(&ids), bumped.to));
-    write_log(&options.disk, dir, &members, Metadata { node_id: own, cluster_id }, last)?;
+    write_log(&options.disk, dir, store, &members, Metadata { node_id: own, cluster_id }, last)?;
     let has_old_id = ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
     let repeats_ids = has_old_id && old_ids.len() > 1 && by_default.is_none();
     Ok(Restored { cluster_id, members, bumped, repeats_ids, log_entries: 0, warnings: Vec::new() })
@@ -201,6 +201,7 @@ fn replace_members(store: &mut Store, initial_members: &[Member], last: EntryId)
 fn write_log(
     disk: &Arc<dyn Disk>,
     dir: &MemberDir,
+    store: Store,
     initial_members: &[Member],
     Metadata { node_id: own, cluster_id }: Metadata,
     last: EntryId,
@@ -209,9 +210,8 @@ fn write_log(
         ConfState { voters: initial_members.iter().map(|member| member.id).collect(), ..ConfState::default() };
     let EntryId { term, index } = last;
     let v2_snapshot = Some(V2Snapshot { index, term, json: bytes::Bytes::new() });
-    let state_options =
-        StateOptions { v2_snapshot, loads_keys: false, ..StateOptions::new(disk.clone(), dir.db(), own) };
-    let data = State::open(state_options)?.snapshot_json();
+    let state_options = StateOptions { v2_snapshot, ..StateOptions::new(disk.clone(), dir.db(), own) };
+    let data = State::on_store(store, &state_options)?.snapshot_json();
     let metadata = SnapshotMetadata { conf_state: Some(conf_state.clone()), index, term };
     SnapFiles::new(disk.clone(), &dir.snap()).save(&Snapshot { data, metadata: Some(metadata) })?;
     let initial = InitialRecords {
