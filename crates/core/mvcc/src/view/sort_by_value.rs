@@ -6,7 +6,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::error::Result;
 use crate::index::{KeyHistory, KeyMeta};
@@ -16,6 +16,11 @@ use crate::view::image::Image;
 
 /// An upper bound for what a record in memory takes beside its key and value.
 pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;
+/// Small records share blocks of this size. The allocator reuses such blocks, but gets much larger ones from the system
+/// for each sort, and then touching them takes longer than the sort.
+const BLOCK_BYTES: usize = 1 << 20;
+/// A larger record has a block of its own, so that little of each block stays unused.
+const SHARING_BYTES_MAX: usize = BLOCK_BYTES / 16;
 
 /// The records that a sort has read, in revision order.
 pub type HeldRecords = Vec<(Revision, Bytes)>;
@@ -91,21 +96,25 @@ impl<'a> ValueSorter<'a> {
     fn sort_all(
         &self,
         in_file_order: impl Iterator<Item = (usize, Revision)>,
-        bytes: usize,
+        mut bytes: usize,
     ) -> Result<(Vec<Rank>, HeldRecords)> {
-        // Copies, because a record would keep its whole page in memory.
-        let (mut all, mut lens, mut lookup) =
-            (Vec::with_capacity(bytes), Vec::new(), bolt::SequentialLookup::uncached());
+        let (mut ranks, mut records) = (Vec::new(), HeldRecords::new());
+        let (mut block, mut lookup) = (BytesMut::new(), bolt::SequentialLookup::uncached());
         for (position, revision) in in_file_order {
+            // A copy, because the record would keep its whole page in memory.
             let record = self.image.record_sequential(revision, &mut lookup)?;
-            all.extend_from_slice(&record);
-            lens.push((position, revision, record.len()));
-        }
-        let (mut all, mut ranks, mut records) = (Bytes::from(all), Vec::new(), HeldRecords::new());
-        for (position, revision, len) in lens {
-            let record = all.split_to(len);
-            ranks.push(self.rank(record.clone(), position)?);
-            records.push((revision, record));
+            let copy = if record.len() > SHARING_BYTES_MAX {
+                Bytes::copy_from_slice(&record)
+            } else {
+                if block.capacity() < record.len() {
+                    block = BytesMut::with_capacity(bytes.min(BLOCK_BYTES));
+                }
+                block.extend_from_slice(&record);
+                block.split().freeze()
+            };
+            bytes = bytes.saturating_sub(record.len());
+            ranks.push(self.rank(copy.clone(), position)?);
+            records.push((revision, copy));
         }
         ranks.sort_unstable();
         Ok((ranks, records))
