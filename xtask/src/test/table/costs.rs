@@ -62,9 +62,11 @@ pub fn resources() -> Vec<Suite> {
         suite("misbehaving-clients", "clients that don't read, don't finish or leak harm nobody else, by any call")
             .needs(&[Root])
             .full(Alone, "tests/faults/misbehaving-clients/run --ours {release} --full"),
-        suite("wakeups", "a write takes no more sleeps and system calls with 32 client threads than with 2")
+        suite("wakeups", "writes and reads take few sleeps and system calls, with 2 client threads and with 32")
             .outer(&[
                 "tests/speed/wakeups",
+                "crates/net/peer",
+                "crates/server/grpc",
                 "crates/server/runtime",
                 "crates/server/watchers",
                 "crates/server/member",
