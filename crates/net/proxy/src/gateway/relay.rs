@@ -11,9 +11,9 @@ use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-/// The most empty pipes that are kept for later use.
-const SPARE_PIPES_MAX: usize = 16;
-/// The bytes that are copied at a time if there is no pipe.
+/// The most empty pipes that are kept for later use. Each takes the file descriptors of one connection.
+const SPARE_PIPES_MAX: usize = 2;
+/// The bytes that are copied at a time, where a pipe can't be used.
 const COPIED_BYTES_MAX: usize = 8 << 10;
 
 /// Relays any number of connections.
@@ -32,24 +32,26 @@ impl Relay {
     async fn one_way(&self, from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
         loop {
             from.readable().await?;
-            let spare = self.spare_pipes.lock().pop();
-            let passed = match spare.map_or_else(Pipe::new, Ok) {
-                Ok(pipe) => self.pass_through(pipe, from.as_ref(), to.as_ref()).await,
-                // Open connections must keep working while new ones use up all file descriptors.
-                Err(_) => copy(&from, &mut to).await,
-            };
-            match passed {
-                Ok(Passed::End) => return to.shutdown().await,
-                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
-                Ok(Passed::Bytes) | Err(_) => {}
+            if self.pass_through_pipe(from.as_ref(), to.as_ref()).await? {
+                continue;
+            }
+            // Only a read tells the end from TCP's urgent data, at which a pipe stops too. It also keeps open connections
+            // working while new ones use up all file descriptors.
+            let mut bytes = Vec::with_capacity(COPIED_BYTES_MAX);
+            match from.try_read_buf(&mut bytes) {
+                Ok(0) => return to.shutdown().await,
+                Ok(_) => to.write_all(&bytes).await?,
+                Err(error) => ignore_would_block(error)?,
             }
         }
     }
 
-    /// Passes on what has arrived. Fails with `WouldBlock` if that is nothing.
-    async fn pass_through(&self, mut pipe: Pipe, from: &TcpStream, to: &TcpStream) -> io::Result<Passed> {
-        let filled = from.try_io(Interest::READABLE, || pipe.fill(from));
-        let passed = if pipe.is_empty() { Passed::End } else { Passed::Bytes };
+    /// Passes on what has arrived. Returns false if that is nothing, or if there is no pipe.
+    async fn pass_through_pipe(&self, from: &TcpStream, to: &TcpStream) -> io::Result<bool> {
+        let spare = self.spare_pipes.lock().pop();
+        let Ok(mut pipe) = spare.map_or_else(Pipe::new, Ok) else { return Ok(false) };
+        pipe.fill(from).or_else(ignore_would_block)?;
+        let has_bytes = !pipe.is_empty();
         // After an error the pipe is dropped, so that no other connection gets the rest of its content.
         while !pipe.is_empty() {
             to.async_io(Interest::WRITABLE, || pipe.drain(to)).await?;
@@ -58,22 +60,12 @@ impl Relay {
         if spare_pipes.len() < SPARE_PIPES_MAX {
             spare_pipes.push(pipe);
         }
-        filled.map(|()| passed)
+        Ok(has_bytes)
     }
 }
 
-enum Passed {
-    Bytes,
-    End,
-}
-
-/// Like [`Relay::pass_through`], without a pipe.
-async fn copy(from: &ReadHalf<'_>, to: &mut WriteHalf<'_>) -> io::Result<Passed> {
-    let mut bytes = Vec::with_capacity(COPIED_BYTES_MAX);
-    if from.try_read_buf(&mut bytes)? == 0 {
-        return Ok(Passed::End);
-    }
-    to.write_all(&bytes).await.map(|()| Passed::Bytes)
+fn ignore_would_block(error: io::Error) -> io::Result<()> {
+    if error.kind() == io::ErrorKind::WouldBlock { Ok(()) } else { Err(error) }
 }
 
 #[cfg(test)]
@@ -124,6 +116,19 @@ mod tests {
             relaying.await.unwrap().unwrap();
         };
         futures_util::future::join_all([0, 1, 5000, 3 << 20, 5 << 20].into_iter().enumerate().map(exchange)).await;
+    }
+
+    #[tokio::test]
+    async fn bytes_after_an_urgent_one_arrive_also_before_the_end() {
+        let (mut client, mut server, _) = relayed(&Arc::default()).await;
+        // Only the last byte is urgent, and a receiver that doesn't ask for it never sees it.
+        socket2::SockRef::from(&client).send_out_of_band(b"ab!").unwrap();
+        client.write_all(b"cd").await.unwrap();
+        let mut received = [0; 4];
+        server.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"abcd");
+        socket2::SockRef::from(&client).send_out_of_band(b"e!").unwrap();
+        assert_eq!(transfer(&mut client, &mut server, b"f").await, b"ef");
     }
 
     #[tokio::test]
