@@ -27,7 +27,7 @@ impl Pipe {
         self.len == 0
     }
 
-    /// Takes what the socket has received. The pipe must be empty, and stays so only at the end of the socket's data.
+    /// Takes what the socket has received. The pipe must be empty. It stays so at the end, and at TCP's urgent data.
     pub fn fill(&mut self, socket: impl AsFd) -> io::Result<()> {
         assert!(self.is_empty(), "a full pipe would look like a socket without data");
         self.len = splice(socket, None, &self.writer, None, CAPACITY_BYTES, SpliceFlags::NONBLOCK)?;
