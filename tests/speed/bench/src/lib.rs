@@ -28,6 +28,7 @@ pub mod micro;
 mod objects;
 pub mod overload;
 mod page_cache;
+pub mod pattern;
 pub mod plot;
 mod priority;
 mod production;

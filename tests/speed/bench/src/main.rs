@@ -108,7 +108,7 @@ fn measurements(matches: &ArgMatches) -> Result<Vec<(String, Measurement)>, BoxE
     let all = rows::all(sizes);
     let mut wanted = Vec::new();
     for pattern in rows.split(',').map(|pattern| if pattern == "all" { "*" } else { pattern }) {
-        let is_wanted = |name: &str| pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start));
+        let is_wanted = |name: &str| bench::pattern::matches(pattern, name);
         let before = wanted.len();
         wanted.extend(all.iter().filter(|(name, _)| is_wanted(name)).cloned());
         if wanted.len() == before {

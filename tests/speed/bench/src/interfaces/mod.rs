@@ -19,6 +19,7 @@ use self::rows::{Interface, Row, Scene, Table};
 use self::session::Session;
 use crate::BoxError;
 use crate::cluster::Target;
+use crate::pattern::matches;
 use crate::table::median;
 use std::path::Path;
 use std::time::Duration;
@@ -108,13 +109,6 @@ fn select<'a>(table: &'a Table, patterns: &str, omits_large_inputs: bool) -> Res
 /// A pattern without a size selects both sizes.
 fn is_selected(pattern: &str, name: &str) -> bool {
     matches(pattern, name) || name.split_once('@').is_some_and(|(without_size, _)| matches(pattern, without_size))
-}
-
-/// `*` stands for any text.
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((start, later)) = pattern.split_once('*') else { return pattern == name };
-    let Some(rest) = name.strip_prefix(start) else { return false };
-    (0..=rest.len()).filter_map(|skipped| rest.get(skipped..)).any(|end| matches(later, end))
 }
 
 async fn start_sessions(

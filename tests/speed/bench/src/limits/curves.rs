@@ -103,9 +103,7 @@ fn disk_curves() -> Vec<Curve> {
 
 /// The curves that match a name or `PREFIX*` among the patterns. Without patterns, these are all curves.
 pub fn select(patterns: &[&str]) -> Result<Vec<Curve>, BoxError> {
-    let matches = |pattern: &str, curve: &Curve| {
-        pattern.strip_suffix('*').map_or(curve.name == pattern, |prefix| curve.name.starts_with(prefix))
-    };
+    let matches = |pattern: &str, curve: &Curve| crate::pattern::matches(pattern, &curve.name);
     let mut curves = all();
     if let Some(unknown) = patterns.iter().find(|pattern| !curves.iter().any(|curve| matches(pattern, curve))) {
         return Err(format!("there is no curve {unknown}; --list names them").into());
