@@ -10,7 +10,8 @@ use disk::{Disk, File, Lock, Open};
 
 use crate::db::Options;
 use crate::error::{During, Error, Result};
-use crate::page::{FREE_LIST, Header, LEAF, Meta, PAGE_SIZE_MAX, PAGE_SIZE_MIN};
+use crate::page::{FREE_LIST, Header, Meta, PAGE_SIZE_MAX, PAGE_SIZE_MIN};
+use crate::write::Node;
 
 /// etcd removes `db.tmp.*` at its next start.
 const SUFFIX: &str = ".tmp.new";
@@ -30,7 +31,7 @@ pub(crate) fn create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<
         return Err(Error::Locked);
     }
     file.set_len(0).during("create the database")?;
-    file.write_all_at(0, &initial_pages(options.page_size)).during("create the database")?;
+    file.write_all_at(0, &initial_pages(options)).during("create the database")?;
     file.sync_all().during("sync the new database")?;
     disk.rename(&temporary, path).during("name the new database")?;
     let dir = path.parent().unwrap_or(Path::new(""));
@@ -44,7 +45,8 @@ fn temporary_path(path: &Path) -> PathBuf {
     path.with_file_name(name)
 }
 
-fn initial_pages(page_size: u32) -> BytesMut {
+fn initial_pages(options: &Options) -> BytesMut {
+    let page_size = options.page_size;
     let mut bytes = BytesMut::new();
     for txid in [0, 1] {
         let meta = Meta {
@@ -59,9 +61,8 @@ fn initial_pages(page_size: u32) -> BytesMut {
         };
         bytes.extend_from_slice(&meta.encode(txid));
     }
-    for (id, flags) in [(FREE_LIST_PAGE, FREE_LIST), (ROOT_PAGE, LEAF)] {
-        Header { id, flags, count: 0, overflow: 0 }.encode(&mut bytes);
-        bytes.resize((id as usize + 1) * page_size as usize, 0);
-    }
+    Header { id: FREE_LIST_PAGE, flags: FREE_LIST, count: 0, overflow: 0 }.encode(&mut bytes);
+    bytes.resize(ROOT_PAGE as usize * page_size as usize, 0);
+    bytes.extend_from_slice(&Node::of_empty_buckets(&options.initial_buckets).encode(ROOT_PAGE, 0, page_size as usize));
     bytes
 }

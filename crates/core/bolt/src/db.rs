@@ -37,6 +37,8 @@ pub struct Options {
     pub freelist_sync: bool,
     /// The page size of a new file. An existing file keeps its own.
     pub page_size: u32,
+    /// The names of the empty buckets of a new file. They must fit into one page.
+    pub initial_buckets: Vec<&'static [u8]>,
     /// The minimum step by which the file grows.
     pub grow_bytes: u64,
     /// The mode of a new file.
@@ -56,6 +58,7 @@ impl Default for Options {
             replace_empty: false,
             freelist_sync: false,
             page_size: 4096,
+            initial_buckets: Vec::new(),
             grow_bytes: 16 << 20,
             mode: 0o600,
             checksums: None,
@@ -141,13 +144,24 @@ impl Db {
         Some(self.shared.store.checksums.as_ref()?.file().note.clone())
     }
 
-    /// Saves the checksums that were made while the database was opened, without a commit. Otherwise the next commit
-    /// saves them.
-    pub fn save_checksums(&self, note: Bytes) -> Result<()> {
+    /// Writes the checksums that were made while the database was opened, without a commit and without waiting for the
+    /// disk. The next commit makes them durable. After a power failure before that, they are made again.
+    pub fn write_checksums(&self, note: Bytes) -> Result<()> {
         let mut writer = self.shared.take_writer()?;
         let outcome = self.shared.seal_last_commit(&mut writer, note);
         self.shared.return_writer(writer);
         outcome
+    }
+
+    /// Like [`Db::write_checksums`], but makes them durable.
+    pub fn save_checksums(&self, note: Bytes) -> Result<()> {
+        self.write_checksums(note)?;
+        let Some(checksums) = &self.shared.store.checksums else { return Ok(()) };
+        let mut file = checksums.file();
+        if let Err(error) = file.sync() {
+            file.give_up(&error);
+        }
+        self.shared.store.file.sync_data().during("sync a meta page")
     }
 
     /// What [`LockedFile::resume`] needs to open the last commit without visiting its pages.
@@ -230,7 +244,6 @@ impl Shared {
         let slot = writer.metas.slot_of(&meta);
         let offset = (slot * self.store.page_size + STAMPED_LEN) as u64;
         self.store.file.write_all_at(offset, &seal.to_le_bytes()).during("write a meta page")?;
-        self.store.file.sync_data().during("sync a meta page")?;
         writer.metas.slots[slot] = Some(Meta { seal, ..meta });
         self.published().meta.seal = seal;
         Ok(())

@@ -36,15 +36,17 @@ pub struct LockedFile {
     metas: Metas,
     meta: Meta,
     file_len: u64,
+    /// Whether the file has just been created, and so is known to be durable.
+    is_new: bool,
 }
 
 impl LockedFile {
     /// The first step of [`Db::open`].
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, options: Options) -> Result<LockedFile> {
-        let file = if options.read_only {
+        let (file, is_new) = if options.read_only {
             let file = disk.open(path, Open::Read).during("open the database")?;
             lock(&*file, Lock::FlockShared)?;
-            file
+            (file, false)
         } else {
             open_or_create(disk.as_ref(), path, &options)?
         };
@@ -64,7 +66,7 @@ impl LockedFile {
         let checksums = open_checksums(disk, &options, &meta);
         let cache = Cache::new(options.page_cache_bytes);
         let store = PageStore { file, page_size: meta.page_size as usize, cache, checksums };
-        Ok(LockedFile { store, options, metas, meta, file_len })
+        Ok(LockedFile { store, options, metas, meta, file_len, is_new })
     }
 
     /// The note of the last commit ([`crate::WriteTx::set_note`]); `None` if that commit has no checksums.
@@ -120,12 +122,14 @@ impl LockedFile {
 
     /// A read-only database has no free list.
     fn finish(self, free: Option<FreeList>) -> Result<Db> {
-        let LockedFile { store, options, metas, meta, file_len } = self;
+        let LockedFile { store, options, metas, meta, file_len, is_new } = self;
         store.checksums.iter().for_each(Checksums::end_learning);
         let mut counters = Counters { file_len, ..Counters::default() };
         if let Some(free) = &free {
             counters.free_pages = free.free_pages();
-            make_durable(&*store.file, &metas, &meta)?;
+            if !is_new {
+                make_durable(&*store.file, &metas, &meta)?;
+            }
         }
         let written_end = file_len.div_ceil(u64::from(meta.page_size));
         let writer =
@@ -175,18 +179,19 @@ fn lock(file: &dyn File, lock: Lock) -> Result<()> {
     if file.try_lock(lock).during("lock the database")? { Ok(()) } else { Err(Error::Locked) }
 }
 
-fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<Arc<dyn File>> {
+/// Also returns whether the file was created.
+fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<(Arc<dyn File>, bool)> {
     match disk.open(path, Open::Write) {
         Ok(file) => {
             lock(&*file, Lock::FlockExclusive)?;
             if options.replace_empty && file.len().during("measure the database")? == 0 {
-                return create(disk, path, options);
+                return Ok((create(disk, path, options)?, true));
             }
             // an earlier process may have renamed the file but crashed before the name was durable
             disk.sync_dir(path.parent().unwrap_or(Path::new(""))).during("sync the directory of the database")?;
-            Ok(file)
+            Ok((file, false))
         }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => create(disk, path, options),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((create(disk, path, options)?, true)),
         Err(error) => Err(error).during("open the database"),
     }
 }

@@ -1,6 +1,6 @@
 //! The file of the checksums: one record with all pages in use, then one record for each commit.
 //!
-//! A record is durable before the meta page of its commit is written, and both carry the same number, the *seal*.
+//! A commit's record is durable before its meta page is written, and both carry the same number, the *seal*.
 //! Checksums are used only for a commit whose seal is in the file. So a file that is damaged, outdated or belongs to
 //! another database can neither pass a damaged page nor reject an intact one. For the same reason, a failure of this
 //! file never stops a commit.
@@ -28,6 +28,8 @@ pub(crate) struct ChecksumFile {
     path: PathBuf,
     /// `None` if the file has to be rewritten.
     end: Option<FileEnd>,
+    /// Whether the directory was synced since the file got its name. An earlier process may have ended before that.
+    is_name_durable: bool,
     pause_commits: u32,
     /// What the owner of the database has stored with the last commit.
     pub note: Bytes,
@@ -45,13 +47,14 @@ pub(crate) struct FileEnd {
 impl ChecksumFile {
     /// Also returns the checksums of the commit `meta`, if the file has them.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, meta: &Meta, how: Open) -> (ChecksumFile, Option<Vec<PageSum>>) {
-        let mut opened = ChecksumFile { disk, path: path.to_owned(), end: None, pause_commits: 0, note: Bytes::new() };
+        let (path, note) = (path.to_owned(), Bytes::new());
+        let mut opened = ChecksumFile { disk, path, end: None, is_name_durable: false, pause_commits: 0, note };
         // Read twice, so that one failed read does not make a start discard valid checksums.
         let sums = opened.load(meta, how).or_else(|_| opened.load(meta, how));
         if let Err(reason) = &sums
             && reason.kind() != io::ErrorKind::NotFound
         {
-            tracing::info!(path = %path.display(), %reason, "ignoring the checksums of the database");
+            tracing::info!(path = %opened.path.display(), %reason, "ignoring the checksums of the database");
         }
         (opened, sums.ok())
     }
@@ -89,7 +92,7 @@ impl ChecksumFile {
     }
 
     /// Replaces the file with one record of all pages that the commit `meta` uses. Returns its seal: that of `meta`, or
-    /// else a new one. Returns 0 after a failure.
+    /// else a new one. Returns 0 after a failure. The new file is durable after the next [`ChecksumFile::sync`].
     pub fn rewrite(&mut self, meta: &Meta, in_use: impl Iterator<Item = (u64, PageSum)>) -> u32 {
         let body = encode_body(meta.txid, &self.note, in_use);
         let seal = if meta.seal == 0 { next_seal(0, &body) } else { meta.seal };
@@ -98,10 +101,14 @@ impl ChecksumFile {
             file.write_all_at(0, FORMAT)?;
             let mut end = FileEnd { file, offset: FORMAT.len() as u64, crc: 0, offset_max: offset_max(body.len()) };
             end.append(seal, &body)?;
+            // Only a commit with a seal has checksums that a crash could take from it.
+            if meta.seal != 0 {
+                end.file.sync_data()?;
+            }
             Ok(end)
         });
-        let dir = self.path.parent().unwrap_or(Path::new(""));
-        match written.and_then(|end| self.disk.sync_dir(dir).map(|()| end)) {
+        self.is_name_durable = false;
+        match written {
             Ok(end) => self.end = Some(end),
             Err(error) => {
                 // Remove it, because the disk may need the space. If that fails, the next attempt overwrites the file.
@@ -117,12 +124,23 @@ impl ChecksumFile {
         let Some(end) = &mut self.end else { return 0 };
         let body = encode_body(previous.txid + 1, &self.note, changes);
         let seal = next_seal(previous.seal, &body);
-        end.append(seal, &body).map_or_else(|error| self.give_up(&error), |()| seal)
+        end.append(seal, &body).and_then(|()| self.sync()).map_or_else(|error| self.give_up(&error), |()| seal)
+    }
+
+    /// Makes the records and the name of the file durable, unless its writing is paused.
+    pub fn sync(&mut self) -> io::Result<()> {
+        let Some(end) = &self.end else { return Ok(()) };
+        end.file.sync_data()?;
+        if !self.is_name_durable {
+            self.disk.sync_dir(self.path.parent().unwrap_or(Path::new("")))?;
+            self.is_name_durable = true;
+        }
+        Ok(())
     }
 
     /// Pauses the writing for [`PAUSE_COMMITS`] commits, after which the file is written anew. Pages are still checked. A
     /// start before that has to recompute the checksums.
-    fn give_up(&mut self, error: &io::Error) -> u32 {
+    pub fn give_up(&mut self, error: &io::Error) -> u32 {
         tracing::warn!(path = %self.path.display(), %error, "failed to save the checksums of the database");
         self.end = None;
         self.pause_commits = PAUSE_COMMITS;
@@ -148,7 +166,6 @@ impl FileEnd {
         let len = u32::try_from(seal.len() + body.len()).map_err(io::Error::other)?;
         let record = [&len.to_le_bytes()[..], &crc.to_le_bytes(), &seal, body].concat();
         self.file.write_all_at(self.offset, &record)?;
-        self.file.sync_data()?;
         self.offset += record.len() as u64;
         self.crc = crc;
         Ok(())

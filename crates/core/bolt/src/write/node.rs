@@ -1,8 +1,10 @@
 //! A page in decoded form while it is being changed. It has no page id yet.
 
+use std::collections::BTreeSet;
+
 use bytes::{BufMut, Bytes};
 
-use crate::page::{BRANCH, ELEMENT, HEADER, Header, LEAF, Page};
+use crate::page::{BRANCH, BUCKET_VALUE, BucketValue, ELEMENT, HEADER, Header, LEAF, Page};
 
 /// The fewest elements that a split leaves on a page.
 const SPLIT_MIN: usize = 2;
@@ -58,6 +60,13 @@ impl BranchElement {
 impl Node {
     pub(crate) fn leaf_of(pairs: &[(Bytes, Bytes)]) -> Node {
         Node::Leaf(pairs.iter().cloned().map(|(key, value)| LeafElement { flags: 0, key, value }).collect())
+    }
+
+    /// A leaf that has an empty bucket for each name.
+    pub(crate) fn of_empty_buckets(names: &[&'static [u8]]) -> Node {
+        let value = Node::Leaf(Vec::new()).inline_value(0);
+        let element = |name| LeafElement { flags: BUCKET_VALUE, key: Bytes::from_static(name), value: value.clone() };
+        Node::Leaf(BTreeSet::from_iter(names.iter().copied()).into_iter().map(element).collect())
     }
 
     pub(crate) fn of(page: &Page) -> Node {
@@ -140,6 +149,13 @@ impl Node {
         assert!(page.len() <= len, "page {id} would be cut from {} bytes to {len}", page.len());
         page.resize(len, 0);
         page.into()
+    }
+
+    /// The value of a bucket that is stored inline, and consists of this leaf.
+    pub(crate) fn inline_value(&self, sequence: u64) -> Bytes {
+        let mut value = BucketValue::encode_root(0, sequence).to_vec();
+        self.encode_into(&mut value, 0, 0);
+        value.into()
     }
 
     pub(crate) fn encode_into(&self, page: &mut Vec<u8>, id: u64, overflow: u32) {

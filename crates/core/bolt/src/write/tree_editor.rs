@@ -238,11 +238,11 @@ impl<'a> TreeEditor<'a> {
             Some(value) => self.load(value.root)?,
         };
         match self.edit_tree(&root, &change.changes, change.fill_percent)? {
-            None if is_new => Ok(BucketOutcome::Value(inline_value(&Node::Leaf(Vec::new()), 0))),
+            None if is_new => Ok(BucketOutcome::Value(Node::Leaf(Vec::new()).inline_value(0))),
             None => Ok(BucketOutcome::Unchanged),
             Some(EditedTree::Page(id)) => Ok(BucketOutcome::Value(BucketValue::encode_root(id, sequence))),
             Some(EditedTree::Node(node)) if self.fits_inline(&node) => {
-                Ok(BucketOutcome::Value(inline_value(&node, sequence)))
+                Ok(BucketOutcome::Value(node.inline_value(sequence)))
             }
             Some(EditedTree::Node(node)) => {
                 let id = self.spill(node)?;
@@ -460,13 +460,7 @@ enum BucketOutcome {
     Value(Bytes),
 }
 
-fn inline_value(node: &Node, sequence: u64) -> Bytes {
-    let mut value = BucketValue::encode_root(0, sequence).to_vec();
-    node.encode_into(&mut value, 0, 0);
-    value.into()
-}
-
 /// The root of a bucket that does not exist yet.
 fn empty_leaf() -> Result<Page> {
-    Page::decode(0, inline_value(&Node::Leaf(Vec::new()), 0).slice(crate::page::BUCKET_HEADER..))
+    Page::decode(0, Node::Leaf(Vec::new()).inline_value(0).slice(crate::page::BUCKET_HEADER..))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::common::*;
 use datadir::boot::{BootError, BootOptions, ExistingCluster, InitialMember, boot};
 use disk::{Disk, MemDisk};
-use node::{Config, Event, VersionReport};
+use node::{Config, Event, Now, VersionReport};
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, Message, MessageType};
 use state::Version;
 use state::members::{ChangeContext, Member as Description};
@@ -292,4 +292,16 @@ fn an_old_database_is_not_joined_with() {
     disk.remove_dir_all(Path::new("/data/member/wal")).unwrap();
     let error = boot(joining(&disk, running()), node::Now { monotonic: Duration::ZERO, unix_millis: 0 }).err().unwrap();
     assert_matches!(error, BootError::LogMissing { .. }, "{error}");
+}
+
+/// On network storage, each sync delays the member by up to a second.
+#[test]
+fn a_first_start_syncs_each_new_file_and_name_once() {
+    let disk = MemDisk::new(1);
+    boot(joining(&disk, running()), Now { monotonic: Duration::ZERO, unix_millis: 0 }).unwrap();
+    // The names of `data`, `member` and `snap`; the database and its name; the segment, its name and that of the log.
+    assert_eq!(disk.counters().syncs, 8);
+    let member = Member::start(joining(&disk.power_loss(), running())).unwrap();
+    assert_eq!((member.booted.fresh, member.booted.member_id), (false, OWN));
+    assert!(member.booted.applier.is_verified_and_undamaged());
 }

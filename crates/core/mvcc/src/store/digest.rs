@@ -208,7 +208,10 @@ mod tests {
         ];
         for verify in ways {
             let disk = MemDisk::new(1);
-            drop(open(&disk, Options::default()));
+            let mut earlier = open(&disk, Options::default());
+            put(&mut earlier, b"key", b"value");
+            commit(&mut earlier);
+            drop(earlier);
             let mut store = open(&disk, with_all_files());
             assert!(!store.is_verified(), "the file is older than its checksums");
             verify(&mut store);

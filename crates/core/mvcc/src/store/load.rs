@@ -96,6 +96,7 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
         page_cache_bytes: options.cache_bytes,
         read_only: options.read_only,
         checksums: options.checksums_path.clone(),
+        initial_buckets: Bucket::ALL.map(|bucket| bucket.name().as_bytes()).into(),
         ..bolt::Options::default()
     };
     if options.read_only {
@@ -122,9 +123,9 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
         },
     };
     if needs_checksums {
-        // Nothing can be wrong with a database that is new.
-        note.is_verified = db.read().buckets()?.is_empty();
-        db.save_checksums(note.encode(FileView::pin(&db)?.last()))?;
+        // Nothing can be wrong with a database that has no content.
+        note.is_verified = is_empty(&db)?;
+        db.write_checksums(note.encode(FileView::pin(&db)?.last()))?;
     } else if stored.is_some() && noted_entry.is_none() {
         note.index_sum = readable_index_sum(&db)?;
     }
@@ -134,6 +135,18 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
     index_file.iter().for_each(|file| db.set_journal(file.clone()));
     create_buckets(&db)?;
     Ok(OpenedFile { db, loaded, compacted, index_file, note })
+}
+
+fn is_empty(db: &bolt::Db) -> Result<bool> {
+    let tx = db.read();
+    for name in tx.buckets()? {
+        if let Some(bucket) = tx.bucket(&name)?
+            && bucket.cursor().first()?.is_some()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// 0 without records.

@@ -11,7 +11,7 @@ use proto::walpb;
 use super::{LockedSegment, Options, Wal};
 use crate::error::Context;
 use crate::frame::Encoder;
-use crate::member::{create_dir_durably, parent};
+use crate::member::{DIR_MODE, create_dir_durably, parent};
 use crate::names::{self, SegmentName};
 use crate::open::{lock_file, with_suffix};
 use crate::{WalError, layout};
@@ -60,7 +60,9 @@ impl Wal {
             if disk.exists(&tmp).context("stat", &tmp)? {
                 disk.remove_dir_all(&tmp).context("remove", &tmp)?;
             }
-            create_dir_durably(&*disk, &tmp, 0o700)?;
+            // The parent is synced after the rename.
+            create_dir_durably(&*disk, &parent(&tmp), DIR_MODE)?;
+            disk.create_dir_all(&tmp, DIR_MODE).context("create", &tmp)?;
             (tmp.clone(), dir.to_path_buf(), tmp.join(name.file_name()))
         };
         let file = disk.open(&path, Open::Create { mode: 0o600 }).context("create", &path)?;
