@@ -1,4 +1,4 @@
-//! A JSON writer with the same output as Go's encoder, so that files and responses are identical byte for byte.
+//! A JSON writer with the same output as the encoder of Go 1.21 and earlier. Later ones write `\b` and `\f` in short form.
 
 use std::fmt::Write as _;
 
