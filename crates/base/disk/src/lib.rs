@@ -148,6 +148,12 @@ pub trait File: Send + Sync {
     /// Asks the operating system to send the written bytes to the device now. It neither waits nor makes them durable.
     fn start_write_back(&self) {}
 
+    /// Waits until the device has taken what [`File::start_write_back`] has sent of the first `len` bytes. `len` must not be 0.
+    /// After an error the bytes are lost, even if a later sync succeeds.
+    fn await_write_back(&self, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Like [`File::write_all_at`], for zeros that are no content and only prepare the space for later writes.
     fn write_padding_at(&self, offset: u64, zeros: &[u8]) -> io::Result<()> {
         self.write_all_at(offset, zeros)

@@ -149,6 +149,10 @@ impl File for RealFile {
         os::file::start_write_back(&self.file);
     }
 
+    fn await_write_back(&self, len: u64) -> io::Result<()> {
+        os::file::await_write_back(&self.file, len)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }

@@ -69,6 +69,22 @@ pub fn start_write_back(file: &File) {
     unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
+/// Waits until the device has taken those of the first `len` bytes whose writing has started. `len` must not be 0.
+///
+/// A later sync does not report an error that this has returned.
+#[expect(unsafe_code, reason = "no safe wrapper offers sync_file_range")]
+pub fn await_write_back(file: &File, len: u64) -> io::Result<()> {
+    let len = i64::try_from(len).map_err(io::Error::other)?;
+    // SAFETY: the descriptor is open, and the call takes no pointer.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), 0, len, libc::SYNC_FILE_RANGE_WAIT_BEFORE) } == 0 {
+        return Ok(());
+    }
+    let error = io::Error::last_os_error();
+    // Some sandboxes lack the call. No writing has started there either.
+    let is_missing = matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::PermissionDenied);
+    if is_missing { Ok(()) } else { Err(error) }
+}
+
 /// Reserves space for the first `len` bytes. `len` must not be 0. Returns false if the file system can't reserve space.
 pub fn allocate(file: &File, len: u64) -> io::Result<bool> {
     match retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len)) {

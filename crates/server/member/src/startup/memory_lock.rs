@@ -3,7 +3,8 @@
 //! The file is mapped and the mapping is locked. Nothing reads through the mapping, so a truncated file or a failing
 //! disk can't end the process with SIGBUS.
 
-use disk::{File, Lock};
+use super::forwarding::forward_to_inner;
+use disk::File;
 use nonpoison::Mutex;
 use os::memory::LockedMapping;
 use std::io;
@@ -47,10 +48,9 @@ impl LockedPages {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl File for LockedPages {
-    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        self.inner.read_at(offset, buf)
-    }
+    forward_to_inner!();
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         self.inner.write_all_at(offset, buf)
@@ -66,20 +66,8 @@ impl File for LockedPages {
         self.adjust_lock()
     }
 
-    fn len(&self) -> io::Result<u64> {
-        self.inner.len()
-    }
-
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.inner.set_len(len)
-    }
-
-    fn allocate(&self, len: u64) -> io::Result<()> {
-        self.inner.allocate(len)
-    }
-
-    fn try_lock(&self, lock: Lock) -> io::Result<bool> {
-        self.inner.try_lock(lock)
     }
 }
 

@@ -1,8 +1,9 @@
 //! The real disk with metrics: durations for log files, snapshot files and received databases, and the time to open the
 //! database. Measured here, since the crates below read no clock.
 
+use super::forwarding::forward_to_inner;
 use super::memory_lock::LockedPages;
-use disk::{Disk, File, Lock, Metadata, Open, RealDisk};
+use disk::{Disk, File, Metadata, Open, RealDisk};
 use nonpoison::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -139,35 +140,15 @@ impl Disk for MeteredDisk {
     }
 }
 
-/// Forwards the calls that are not measured.
-macro_rules! forward {
-    () => {
-        fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-            self.inner.read_at(offset, buf)
-        }
-
-        fn len(&self) -> io::Result<u64> {
-            self.inner.len()
-        }
-
-        fn allocate(&self, len: u64) -> io::Result<()> {
-            self.inner.allocate(len)
-        }
-
-        fn try_lock(&self, lock: Lock) -> io::Result<bool> {
-            self.inner.try_lock(lock)
-        }
-    };
-}
-
 /// A segment of the log.
 struct LogFile {
     inner: Arc<dyn File>,
     metrics: Arc<Metrics>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl File for LogFile {
-    forward!();
+    forward_to_inner!();
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         let began = Instant::now();
@@ -175,10 +156,6 @@ impl File for LogFile {
         self.metrics.wal_write.observe(began.elapsed());
         self.metrics.wal_written_bytes.add(buf.len() as u64);
         Ok(())
-    }
-
-    fn write_padding_at(&self, offset: u64, zeros: &[u8]) -> io::Result<()> {
-        self.inner.write_padding_at(offset, zeros)
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -209,8 +186,9 @@ struct SnapFile {
     truncated: Mutex<Instant>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl File for SnapFile {
-    forward!();
+    forward_to_inner!();
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         let truncated = *self.truncated.lock();
@@ -250,8 +228,9 @@ struct ReceivedFile {
     complete: AtomicBool,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl File for ReceivedFile {
-    forward!();
+    forward_to_inner!();
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         self.inner.write_all_at(offset, buf)

@@ -2,6 +2,7 @@
 
 pub mod bootstrap_defrag;
 pub mod data_dir;
+mod forwarding;
 pub mod joining;
 mod memory_lock;
 pub mod metered_disk;
