@@ -33,6 +33,9 @@ pub struct Options {
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
     pub replace_empty: bool,
+    /// Whether this process has synced the file and its name, and has not changed them since. Otherwise opening it for
+    /// writing takes two syncs.
+    pub is_durable: bool,
     /// Whether commits store the free list. etcd does not; readers accept both.
     pub freelist_sync: bool,
     /// The page size of a new file. An existing file keeps its own.
@@ -56,6 +59,7 @@ impl Default for Options {
             previous_commit: false,
             may_lack_pages: false,
             replace_empty: false,
+            is_durable: false,
             freelist_sync: false,
             page_size: 4096,
             initial_buckets: Vec::new(),

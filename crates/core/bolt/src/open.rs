@@ -36,14 +36,14 @@ pub struct LockedFile {
     metas: Metas,
     meta: Meta,
     file_len: u64,
-    /// Whether the file has just been created, and so is known to be durable.
-    is_new: bool,
+    /// Whether the file has just been created, or [`Options::is_durable`] is set.
+    is_durable: bool,
 }
 
 impl LockedFile {
     /// The first step of [`Db::open`].
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, options: Options) -> Result<LockedFile> {
-        let (file, is_new) = if options.read_only {
+        let (file, is_durable) = if options.read_only {
             let file = disk.open(path, Open::Read).during("open the database")?;
             lock(&*file, Lock::FlockShared)?;
             (file, false)
@@ -66,7 +66,7 @@ impl LockedFile {
         let checksums = open_checksums(disk, &options, &meta);
         let cache = Cache::new(options.page_cache_bytes);
         let store = PageStore { file, page_size: meta.page_size as usize, cache, checksums };
-        Ok(LockedFile { store, options, metas, meta, file_len, is_new })
+        Ok(LockedFile { store, options, metas, meta, file_len, is_durable })
     }
 
     /// The note of the last commit ([`crate::WriteTx::set_note`]); `None` if that commit has no checksums.
@@ -122,12 +122,12 @@ impl LockedFile {
 
     /// A read-only database has no free list.
     fn finish(self, free: Option<FreeList>) -> Result<Db> {
-        let LockedFile { store, options, metas, meta, file_len, is_new } = self;
+        let LockedFile { store, options, metas, meta, file_len, is_durable } = self;
         store.checksums.iter().for_each(Checksums::end_learning);
         let mut counters = Counters { file_len, ..Counters::default() };
         if let Some(free) = &free {
             counters.free_pages = free.free_pages();
-            if !is_new {
+            if !is_durable {
                 make_durable(&*store.file, &metas, &meta)?;
             }
         }
@@ -179,7 +179,7 @@ fn lock(file: &dyn File, lock: Lock) -> Result<()> {
     if file.try_lock(lock).during("lock the database")? { Ok(()) } else { Err(Error::Locked) }
 }
 
-/// Also returns whether the file was created.
+/// Also returns whether the content is known to be durable.
 fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<(Arc<dyn File>, bool)> {
     match disk.open(path, Open::Write) {
         Ok(file) => {
@@ -187,9 +187,11 @@ fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<(Ar
             if options.replace_empty && file.len().during("measure the database")? == 0 {
                 return Ok((create(disk, path, options)?, true));
             }
-            // an earlier process may have renamed the file but crashed before the name was durable
-            disk.sync_dir(path.parent().unwrap_or(Path::new(""))).during("sync the directory of the database")?;
-            Ok((file, false))
+            if !options.is_durable {
+                // An earlier process may have renamed the file but crashed before the name was durable.
+                disk.sync_dir(path.parent().unwrap_or(Path::new(""))).during("sync the directory of the database")?;
+            }
+            Ok((file, options.is_durable))
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((create(disk, path, options)?, true)),
         Err(error) => Err(error).during("open the database"),

@@ -208,8 +208,8 @@ impl Drop for ReceivedDbGuard {
 
 /// A received database goes to the device in parts. One sync of gigabytes would stall every log on the same disk.
 const WRITE_BACK_BYTES: u64 = 4 << 20;
-/// A sync keeps the transfer from running far ahead of the device. It is rare, because it may take long whatever its size.
-const SYNC_BYTES: u64 = 64 << 20;
+/// The transfer waits if the device is this far behind. A sync would also wait for a device that keeps up.
+const WRITE_BACK_LAG_BYTES_MAX: u64 = 64 << 20;
 
 /// A database that is being received.
 pub struct IncomingDb {
@@ -232,8 +232,11 @@ impl IncomingDb {
         self.len += bytes.len() as u64;
         if before / WRITE_BACK_BYTES != self.len / WRITE_BACK_BYTES {
             self.file.start_write_back();
+            if self.len > WRITE_BACK_LAG_BYTES_MAX {
+                self.file.await_write_back(self.len - WRITE_BACK_LAG_BYTES_MAX)?;
+            }
         }
-        if before / SYNC_BYTES == self.len / SYNC_BYTES { Ok(()) } else { self.file.sync_data() }
+        Ok(())
     }
 
     /// Makes the complete database durable under its final name. Keeps a database that already exists there. Only now
@@ -300,15 +303,76 @@ pub fn received_dbs(disk: &dyn Disk, dir: &MemberDir) -> io::Result<Vec<(u64, Pa
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::AtomicU64;
+    use std::sync::atomic::Ordering::Relaxed;
+
     use super::*;
 
+    /// A file on a device that takes bytes only while somebody waits for it, and fails beyond `capacity`.
+    #[derive(Default)]
+    struct SlowFile {
+        capacity: u64,
+        written: AtomicU64,
+        sent: AtomicU64,
+        taken: AtomicU64,
+    }
+
+    impl File for SlowFile {
+        fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
+            self.written.store(offset + buf.len() as u64, Relaxed);
+            Ok(())
+        }
+
+        fn start_write_back(&self) {
+            self.sent.store(self.written.load(Relaxed), Relaxed);
+        }
+
+        fn await_write_back(&self, len: u64) -> io::Result<()> {
+            self.taken.store(len.min(self.sent.load(Relaxed)), Relaxed);
+            if len > self.capacity { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            panic!("a sync would delay the transfer")
+        }
+
+        fn sync_all(&self) -> io::Result<()> {
+            self.sync_data()
+        }
+
+        fn read_at(&self, _: u64, _: &mut [u8]) -> io::Result<usize> {
+            unreachable!()
+        }
+
+        fn len(&self) -> io::Result<u64> {
+            unreachable!()
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn allocate(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn try_lock(&self, _: disk::Lock) -> io::Result<bool> {
+            unreachable!()
+        }
+    }
+
     #[test]
-    fn a_large_database_waits_for_few_syncs() {
+    fn a_transfer_stays_close_to_the_device_without_syncs_and_ends_with_its_error() {
         let (disk, dir) = (Arc::new(disk::MemDisk::new(1)), MemberDir::new(std::path::Path::new("/data"), None));
         disk.create_dir_all(&dir.snap(), 0o700).unwrap();
-        let mut incoming = SnapshotReceiver::new(disk.clone(), dir).begin(7).unwrap();
-        let (before, part) = (disk.counters().syncs, vec![1; 1 << 20]);
-        (0..80).for_each(|_| incoming.write(&part).unwrap());
-        assert!((1..=5).contains(&(disk.counters().syncs - before)), "{:?}", disk.counters());
+        let mut incoming = SnapshotReceiver::new(disk, dir).begin(7).unwrap();
+        let file = Arc::new(SlowFile { capacity: 200 << 20, ..SlowFile::default() });
+        incoming.file = file.clone();
+        let part = vec![1; 1 << 20];
+        for mib in 1..268 {
+            incoming.write(&part).unwrap();
+            assert!(mib - (file.taken.load(Relaxed) >> 20) < 68, "after {mib} MiB");
+        }
+        assert_eq!(incoming.write(&part).unwrap_err().kind(), io::ErrorKind::StorageFull);
     }
 }

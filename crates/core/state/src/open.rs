@@ -46,6 +46,7 @@ pub(crate) fn open(options: StateOptions, reason: OpenReason) -> Result<State> {
         cache_bytes: options.cache_bytes,
         overlay_bytes_max: options.unwritten_bytes_max,
         write_term: options.compat_version >= Version::V3_5,
+        is_durable: reason == OpenReason::Snapshot,
         checksums_path: options.checksums_path.clone(),
         index_path: options.index_path.clone(),
         index_changes_min: options.index_changes_min,

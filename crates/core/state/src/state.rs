@@ -50,7 +50,7 @@ impl State {
     }
 
     /// Opens another state and, if that succeeds, replaces this one with it. Existing readers return the new state;
-    /// existing views keep the old one.
+    /// existing views keep the old one. The caller must have synced the new database and its name.
     pub fn replace(&mut self, options: StateOptions) -> Result<()> {
         let reader = self.reader.clone();
         let next = State { reader, ..crate::open::open(options, OpenReason::Snapshot)? };

@@ -95,6 +95,7 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
     let bolt_options = bolt::Options {
         page_cache_bytes: options.cache_bytes,
         read_only: options.read_only,
+        is_durable: options.is_durable,
         checksums: options.checksums_path.clone(),
         initial_buckets: Bucket::ALL.map(|bucket| bucket.name().as_bytes()).into(),
         ..bolt::Options::default()

@@ -25,6 +25,8 @@ pub struct Options {
     pub write_term: bool,
     /// Opens an existing file under a shared lock and never changes it, for the offline tools.
     pub read_only: bool,
+    /// See [`bolt::Options::is_durable`].
+    pub is_durable: bool,
     /// Building the key index is most of the work of opening a large file. Without it, each record is still checked,
     /// but the store shows no keys, and can neither apply entries nor sweep. That is enough for [`crate::Store::offline`].
     pub loads_keys: bool,
@@ -44,6 +46,7 @@ impl Default for Options {
             frozen_max: 1,
             write_term: true,
             read_only: false,
+            is_durable: false,
             loads_keys: true,
             checksums_path: None,
             index_path: None,
