@@ -47,13 +47,6 @@ impl Founding {
 
 /// The next step if no address leads to a member with data.
 pub(super) fn decide(own: &Offer, survey: &Survey) -> Step {
-    if let Some(call) = survey.calls.first() {
-        return Step::Wait(format!(
-            "members of the cluster {:x} call this member's peer URL, so it founds no other one; add them to --join, or \
-             stop them; {RECOVER}",
-            call.cluster_id
-        ));
-    }
     let (mut offers, mut silent) = (Vec::new(), Vec::new());
     for (address, answer) in &survey.answers {
         match answer {
@@ -61,8 +54,19 @@ pub(super) fn decide(own: &Offer, survey: &Survey) -> Step {
             other => silent.push(format!("{address}: {other}")),
         }
     }
+    silent.sort();
+    if let Some(call) = survey.calls.first() {
+        // The caller may be at a silent address, with the last copy of the data. Without a leader, it can't answer a login.
+        let advice = match silent.join("; ") {
+            silent if silent.is_empty() => "add them to --join, or stop them".to_owned(),
+            silent => format!("no majority of the cluster answers ({silent}); check that --join leads to its members"),
+        };
+        return Step::Wait(format!(
+            "members of the cluster {:x} call this member's peer URL, so it founds no other one; {advice}; {RECOVER}",
+            call.cluster_id
+        ));
+    }
     if !silent.is_empty() {
-        silent.sort();
         return Step::Wait(format!(
             "not all addresses answer ({}); start the other members, or take the address of a machine that is gone out \
              of --join or its DNS name; {RECOVER}",

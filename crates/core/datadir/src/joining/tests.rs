@@ -151,6 +151,15 @@ fn nothing_is_founded_while_members_of_a_cluster_call() {
 }
 
 #[test]
+fn nobody_is_told_to_stop_a_caller_that_may_be_at_a_silent_address() {
+    let survivor = Answer::Nothing("no leader".into());
+    let survey = Survey { calls: vec![CALL], ..survey(&[empty(1), empty(2), survivor]) };
+    let Step::Wait(advice) = joiner(1).decide(&record(1), &survey) else { panic!("it does not wait") };
+    assert!(advice.contains("no majority of the cluster answers (a: no leader)"), "{advice}");
+    assert!(!advice.contains("stop"), "{advice}");
+}
+
+#[test]
 fn an_earlier_member_is_removed_only_if_the_leader_looks_for_it_here_and_misses_it() {
     let cluster = || view(&[1, 2, 3], &[]);
     let called = |calls| Survey { calls, ..survey(&[member(cluster())]) };
