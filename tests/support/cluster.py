@@ -9,6 +9,9 @@
 A suite with its own flags and checks derives a class from `Cluster`. runner.py runs many scenarios, each on a new cluster. Only a test
 that needs a single member with a certain name or port starts a `Server` itself.
 
+If that class sets `long_form_uses_production`, its long form runs in the configuration of production.py. A scenario's own flags take
+precedence over that, and `leave_out` drops a part. In the short form, the methods for that configuration do nothing.
+
 Ports are fixed, because `cargo xtask test` gives each suite its own network namespace.
 """
 
@@ -18,16 +21,19 @@ import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import tempfile
 import threading
 import urllib.error
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from harness import NETWORK_ERRORS, Failed, Word, attempt, check, eventually, fetch, output, retry
+from harness import NETWORK_ERRORS, Failed, Word, attempt, check, eventually, output, retry
+from http_client import HttpClient
+from production import Part, Production
 
 Finding = dict[str, Any]
 
@@ -42,6 +48,7 @@ class Cluster(ExitStack):
     # These are for etcdctl and for the JSON gateway.
     command_timeout = "20s"
     call_timeout_secs = 30
+    long_form_uses_production = False
 
     def __init__(self, ours: Path, is_long_form: bool = False, parent_folder: str | None = None) -> None:
         super().__init__()
@@ -49,13 +56,54 @@ class Cluster(ExitStack):
         self.is_long_form = is_long_form
         self.number = next(_cluster_numbers)
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quorate-", dir=parent_folder)))
-        self.client_scheme = self.peer_scheme = "http"
+        self.production = Production(ours, self.folder) if is_long_form and self.long_form_uses_production else None
+        self._choose_schemes()
         # The environment of members, and of what `spawn` starts.
         self.variables = _inherited_variables()
         self.ctl_flags: list[str] = []
         self.servers: dict[int, Server] = {}
         # What a scenario has measured, for its line in the report.
         self.figures: list[str] = []
+
+    def _choose_schemes(self) -> None:
+        self.client_scheme = "https" if self.has(Part.CLIENT_TLS) else "http"
+        self.peer_scheme = "https" if self.has(Part.PEER_TLS) else "http"
+
+    def has(self, part: Part) -> bool:
+        return self.production is not None and part not in self.production.left_out
+
+    @contextmanager
+    def without(self, *parts: Part) -> Iterator[None]:
+        """The members that are added meanwhile lack these parts of the production configuration."""
+        if not self.production:
+            yield
+            return
+        before = self.production.left_out
+        self.production.left_out = before | set(parts)
+        self._choose_schemes()
+        yield
+        self.production.left_out = before
+        self._choose_schemes()
+
+    def leave_out(self, *parts: Part) -> None:
+        """Like `without`, for the rest of the scenario."""
+        self.enter_context(self.without(*parts))
+
+    def move_archive(self) -> None:
+        """Gives later members an empty archive. A new or restored cluster needs one, because it can't continue that of another."""
+        if self.production:
+            self.production.move_archive()
+
+    def tls_flags(self) -> list[str]:
+        """The flags with which etcdctl, etcdutl and curl connect in the production configuration."""
+        return self.production.tls_flags() if self.production and self.has(Part.CLIENT_TLS) else []
+
+    def archive_key_flags(self) -> list[str]:
+        """The flags with which etcdutl reads an archive in the production configuration."""
+        return [f"--key-file={self.production.archive_key()}"] if self.production else []
+
+    def root_password(self) -> str:
+        return self.production.root_password if self.production and self.has(Part.USERS) else "secret"
 
     def port(self, member: int, offset: int = 0) -> int:
         """A member listens for clients at offset 0, and for peers at offset 1. The offsets 2 to 9 are free."""
@@ -92,12 +140,15 @@ class Cluster(ExitStack):
             self.port(member),
             self.port(member, 1),
             "--bcrypt-cost=4",
+            *(self.production.member_flags(program) if self.production else []),
             *flags,
             cluster=self.initial_cluster(among),
             client_scheme=self.client_scheme,
             peer_scheme=self.peer_scheme,
             variables=variables or self.variables,
             wrapper=wrapper,
+            tls=self.production.gateway_tls if self.production and self.has(Part.CLIENT_TLS) else None,
+            root_password=self.root_password() if self.has(Part.USERS) else "",
         )
         self.callback(server.kill)
         self.servers[member] = server
@@ -114,6 +165,22 @@ class Cluster(ExitStack):
     def await_ready(self) -> None:
         for server in self.servers.values():
             server.ready()
+        self.await_production()
+
+    def await_production(self) -> None:
+        """Waits for the writes with which a new cluster completes the production configuration. Afterwards it makes none by itself."""
+        if not self.production:
+            return
+        members = self.running()
+        flags = {word for member in members for word in self.servers[member].ready().words}
+        if self.has(Part.USERS):
+            # etcd lacks this flag.
+            if "--enable-auth=true" not in flags:
+                self._add_root_and_enable_auth(members)
+            for member in members:
+                retry(f"a login at m{member}", self.servers[member].http.token)
+        if "--autopilot=true" in flags:
+            retry("the autopilot has stored its settings", lambda: self.ctl("get", "--prefix", "/quorate/cluster/confirmed/", at=members))
 
     def kill(self, member: int) -> None:
         self.servers[member].kill()
@@ -131,12 +198,12 @@ class Cluster(ExitStack):
     def page(self, member: int, path: str, body: object = None, timeout_secs: float = 30) -> tuple[int, str]:
         """The status and the text of a response at the client port, also if the status is an error."""
         try:
-            return 200, fetch(f"{self.urls(member)}/{path}", body, timeout_secs=timeout_secs)
+            return 200, self.servers[member].http.fetch(path, body, timeout_secs=timeout_secs)
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
 
     def metric(self, member: int, series: str) -> float | None:
-        page = fetch(f"{self.urls(member)}/metrics", timeout_secs=self.call_timeout_secs)
+        page = self.servers[member].http.fetch("metrics", timeout_secs=self.call_timeout_secs)
         found = re.search(rf"^{re.escape(series)} (\S+)$", page, re.MULTILINE)
         return float(found[1]) if found else None
 
@@ -176,7 +243,8 @@ class Cluster(ExitStack):
 
     def command(self, *words: str, at: Iterable[int] = ()) -> list[str]:
         endpoints = self.urls(*at or self.default_endpoints())
-        return [f"{self.ours}/etcdctl", f"--endpoints={endpoints}", f"--command-timeout={self.command_timeout}", *self.ctl_flags, *words]
+        flags = [f"--endpoints={endpoints}", f"--command-timeout={self.command_timeout}", *self.tls_flags(), *self.ctl_flags]
+        return [f"{self.ours}/etcdctl", *flags, *words]
 
     def ctl(self, *words: str, at: Iterable[int] = (), status: int = 0, text: str = "") -> str:
         return output(self.attempt(*self.command(*words, at=at), text=text), status)
@@ -200,10 +268,14 @@ class Cluster(ExitStack):
             output(self.attempt("bash", "-c", command))
 
     def enable_auth(self, at: Iterable[int] = ()) -> str:
-        """Returns the flag with which etcdctl logs in as root."""
-        for words in ["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
+        """Returns the flag with which etcdctl logs in as root. In the production configuration, authentication is on already."""
+        if not self.has(Part.USERS):
+            self._add_root_and_enable_auth(at)
+        return f"--user=root:{self.root_password()}"
+
+    def _add_root_and_enable_auth(self, at: Iterable[int]) -> None:
+        for words in ["user", "add", f"root:{self.root_password()}"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
             self.ctl(*words, at=at)
-        return "--user=root:secret"
 
     def certify(self, name: str, days: int = 400, issuer: str = "", address: str = "") -> Path:
         """Creates NAME.crt and NAME.key in the folder, and returns the first. `issuer` is the name of an earlier one, which signs it."""
@@ -231,14 +303,17 @@ class Server:
         peer_scheme: str = "http",
         variables: Mapping[str, str] | None = None,
         wrapper: Sequence[Word] = (),
+        tls: ssl.SSLContext | None = None,
+        root_password: str = "",
     ) -> None:
         """Starts it. If a flag is repeated, the last value applies. With an empty `cluster` it has no `--initial-cluster`.
 
-        `wrapper` is a command that replaces itself with the rest of its arguments.
+        `wrapper` is a command that replaces itself with the rest of its arguments. `tls` and `root_password` are for the client `http`.
         """
         self.name, self.dir, self.log = name, Path(directory) / name, Path(directory) / f"{name}.log"
         self.client, self.peer = f"{client_scheme}://127.0.0.1:{client_port}", f"{peer_scheme}://127.0.0.1:{peer_port}"
         self.variables = variables or _inherited_variables()
+        self._tls, self._root_password = tls, root_password
         self.words = [*map(str, wrapper), str(program), "--name", name, "--data-dir", str(self.dir)]
         self.words += ["--listen-client-urls", self.client, "--advertise-client-urls", self.client]
         self.words += ["--listen-peer-urls", self.peer, "--initial-advertise-peer-urls", self.peer]
@@ -248,6 +323,7 @@ class Server:
 
     def start(self) -> None:
         self.log_bytes_before = self.log.stat().st_size if self.log.exists() else 0
+        self.http = HttpClient(self.client, self._tls, self._root_password)
         self.process = _start(self.words, self.log, self.variables)
 
     def logged(self, pattern: str) -> list[str]:
@@ -267,7 +343,7 @@ class Server:
 
     def call(self, path: str, request: object, timeout_secs: float = 30) -> Any:
         """Calls the JSON gateway."""
-        return json.loads(fetch(f"{self.client}/v3/{path}", request, timeout_secs=timeout_secs))
+        return json.loads(self.http.fetch(f"v3/{path}", request, timeout_secs=timeout_secs))
 
     def ctl(self, programs: Path, *words: Word, text: str = "") -> str:
         """Runs the etcdctl of `programs`, which must succeed."""
