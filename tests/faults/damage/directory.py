@@ -7,13 +7,12 @@ import signal
 import socket
 import tempfile
 import threading
-from contextlib import ExitStack, closing
-from http.client import HTTPConnection
+from contextlib import ExitStack
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from filled import ACCOUNT, FilledCluster, flip, smudge
-from harness import NETWORK_ERRORS, check, encoded, eventually, fetch, retry
+from harness import NETWORK_ERRORS, check, encoded, eventually, retry
+from production import Part
 from scenarios import COMPARES_ACCOUNT, PUTS_PAID, lag, restart_with, scenario, spoil_without_checksums
 
 
@@ -128,6 +127,8 @@ def the_log_may_be_on_another_disk(c: FilledCluster) -> None:
 
 @scenario
 def a_snapshot_from_etcd_is_installed_without_hard_links(c: FilledCluster) -> None:
+    # The autopilot would take the leadership from etcd.
+    c.leave_out(Part.AUTOPILOT)
     link_to_other_disk(c, 2, "member/snap")
     for member in range(3):
         c.launch(member, programs=c.etcd if member == 0 else None)
@@ -186,7 +187,7 @@ def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: 
     # Its log begins with a snapshot, which has only the IDs of the members.
     server = c.add(2, c.ours / "etcd", among=[2], variables={"NOTIFY_SOCKET": f"@notify-{c.port(2)}"})
     server.await_line("the data directory is damaged")
-    retry("/livez answers", lambda: fetch(f"{server.client}/livez"))
+    retry("/livez answers", lambda: server.http.fetch("livez"))
     server.process.terminate()
     check(server.process.wait(20) == -signal.SIGTERM, "the signal was lost")
     server.start()
@@ -260,10 +261,10 @@ def tokens_and_compactions_outlast_a_repair(c: FilledCluster) -> None:
 
     compact_after(6)
     c.ctl_flags = [c.enable_auth(at=[2])]
-    token = c.call(2, "auth/authenticate", name="root", password="secret")["token"]
+    token = c.call(2, "auth/authenticate", name="root", password=c.root_password())["token"]
     retry("a repair", lambda: c.ctl("member", "repair", "m2", at=[2]))
     c.servers[2].await_line("replaced the database")
-    fetch(f"{c.servers[2].client}/v3/kv/range", {"key": encoded("late")}, {"Authorization": token})
+    c.servers[2].http.fetch_with(token, "v3/kv/range", {"key": encoded("late")})
     compact_after(1)
     check(c.metric(2, "etcd_debugging_mvcc_db_compaction_keys_total") == 6, "the swept records are miscounted")
 
@@ -320,12 +321,14 @@ def depose_m0(c: FilledCluster) -> None:
     """Leaves m0 down, with entries in its log that the others replace. The election timeout must be long enough for m0 to take
     these writes before it notices that it is alone."""
     c.move_leader(0)
-    for member in (1, 2):
-        c.kill(member)
-    with ExitStack() as connections:
-        for number in range(40):
-            connection = connections.enter_context(closing(HTTPConnection(urlsplit(c.servers[0].client).netloc)))
-            connection.request("POST", "/v3/kv/put", json.dumps({"key": encoded(f"tail/{number:02}")}))
+    client = c.servers[0].http
+    with ExitStack() as stack:
+        # The handshakes of TLS must not use up that time.
+        connections = [stack.enter_context(client.connect()) for _ in range(40)]
+        for member in (1, 2):
+            c.kill(member)
+        for number, connection in enumerate(connections):
+            client.send(connection, "v3/kv/put", {"key": encoded(f"tail/{number:02}")})
         eventually("its log has them", lambda: b"tail/39" in c.segments(0)[-1].read_bytes()[: 1 << 20])
         c.kill(0)
     for member in (1, 2):
@@ -342,14 +345,14 @@ def start_m0_with_the_database_of_m1(c: FilledCluster) -> None:
 @scenario
 def a_deposed_leader_with_the_database_of_another_member_gets_its_v2_keys_too(c: FilledCluster) -> None:
     c.start("--election-timeout=3000", "--enable-v2")
-    keys = [f"{server.client}/v2/keys" for server in c.servers.values()]
-    retry("a v2 write", lambda: fetch(f"{keys[0]}/early?value=1", method="PUT"))
+    retry("a v2 write", lambda: c.servers[0].http.fetch("v2/keys/early?value=1", method="PUT"))
     depose_m0(c)
-    retry("a v2 write", lambda: fetch(f"{keys[1]}/late?value=2", method="PUT"))
+    retry("a v2 write", lambda: c.servers[1].http.fetch("v2/keys/late?value=2", method="PUT"))
     c.put(1, "last")
     start_m0_with_the_database_of_m1(c)
     c.get(0, "last")
-    found = {node["key"] for node in json.loads(retry("a v2 read", lambda: fetch(f"{keys[0]}?quorum=true")))["node"]["nodes"]}
+    listing = json.loads(retry("a v2 read", lambda: c.servers[0].http.fetch("v2/keys?quorum=true")))
+    found = {node["key"] for node in listing["node"]["nodes"]}
     check(found == {"/early", "/late"}, found)
 
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from cluster import Cluster, Finding, Server
 from harness import Failed, Word, check, encoded, eventually, retry
+from production import Part
 
 PAGE_BYTES = 4096
 ACCOUNT = "pay-1000-to-alice"
@@ -45,11 +46,14 @@ def smudge(path: Path, text: str) -> None:
 class FilledCluster(Cluster):
     command_timeout = "10s"
     call_timeout_secs = 10
+    long_form_uses_production = True
 
     def __init__(self, ours: Path, is_long_form: bool, etcd: Path) -> None:
         super().__init__(ours, is_long_form)
         self.etcd = etcd
         self.size = 3
+        # The revision at which `fill` has written the key `account`.
+        self.account_revision = 0
 
     def launch(self, member: int, *flags: Word, programs: Path | None = None) -> Server:
         return self.add(member, (programs or self.ours) / "etcd", *FLAGS, *flags, among=range(self.size))
@@ -68,8 +72,9 @@ class FilledCluster(Cluster):
         self.await_ready()
         for member in self.servers:
             self.await_metric(member, "etcd_server_is_learner", 0)
-        for number in range(60):
-            self.put(0, *(("account", ACCOUNT) if number == 30 else (f"key/{number}", f"value-{number:02}-" + "x" * 1500)))
+        pairs = [("account", ACCOUNT) if number == 30 else (f"key/{number}", f"value-{number:02}-" + "x" * 1500) for number in range(60)]
+        revisions = [self.put(0, key, value) for key, value in pairs]
+        self.account_revision = revisions[30]
         for member in self.servers:
             self.commit(member)
 
@@ -77,6 +82,11 @@ class FilledCluster(Cluster):
         """Returns once the database of the member has all that was written."""
         self.get(member, "none")
         self.ctl("snapshot", "save", "--consistency=s", str(self.folder / "commit.db"), at=[member])
+
+    def wipe(self, member: int) -> None:
+        """The scenarios wipe only a single member, to replace its cluster."""
+        super().wipe(member)
+        self.move_archive()
 
     def db(self, member: int) -> Path:
         return self.servers[member].dir / "member/snap/db"
@@ -101,8 +111,9 @@ class FilledCluster(Cluster):
 
         return eventually(f"m{member} has a leader", attempt)
 
-    def put(self, member: int, key: str, value: str = "x") -> None:
-        self.serve(member, "kv/put", key=encoded(key), value=encoded(value))
+    def put(self, member: int, key: str, value: str = "x") -> int:
+        """Returns the revision of the write."""
+        return int(self.serve(member, "kv/put", key=encoded(key), value=encoded(value))["header"]["revision"])
 
     def get(self, member: int, key: str = "account", is_local: bool = False) -> str:
         response = self.serve(member, "kv/range", key=encoded(key), serializable=is_local)
@@ -119,6 +130,9 @@ class FilledCluster(Cluster):
                 check(refusal["code"] == 14, refusal)
                 return "damaged" in refusal["message"]
 
+        # The refusal of a login must not pass for that of the request.
+        if self.has(Part.USERS):
+            retry(f"a login at m{member}", self.servers[member].http.token)
         eventually(f"m{member} refuses {path} for damage", is_refused)
 
     def present_findings(self) -> list[Finding]:
@@ -155,4 +169,9 @@ class FilledCluster(Cluster):
         """Makes the single member m5 from these sources, and starts it."""
         report = self.etcdutl("recover", *sources, "--yes", *self.identity(5, [5]), "--initial-cluster-token=new")
         check(says in report, report)
-        return self.add(5, self.ours / "etcd", among=[5]).ready()
+        self.move_archive()
+        server = self.add(5, self.ours / "etcd", among=[5]).ready()
+        if self.has(Part.USERS) and "Lost: the password of root" in report:
+            # The manual advises this. The certificate of root permits it.
+            self.ctl("user", "passwd", "root", "--interactive=false", at=[5], text=f"{self.root_password()}\n")
+        return server

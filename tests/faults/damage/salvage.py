@@ -10,6 +10,7 @@ from pathlib import Path
 
 from filled import ACCOUNT, PAGE_BYTES, FilledCluster, offsets_of, overwrite, smudge
 from harness import check, encoded, eventually
+from production import Part
 from scenarios import scenario
 
 SIBLING = "value-29-" + "x" * 1500
@@ -42,7 +43,7 @@ def damage_in_an_obsolete_value_stops_nothing(c: FilledCluster) -> None:
     key_index = c.servers[0].dir / "member/key-index"
     key_index.unlink()
     c.launch(0).ready()
-    c.expect_unavailable(0, "kv/range", key=encoded("account"), revision=32)
+    c.expect_unavailable(0, "kv/range", key=encoded("account"), revision=c.account_revision)
     c.ctl("compact", "--physical", c.status(0)["header"]["revision"])
     c.commit(0)
     check(b"?" * len(ACCOUNT) not in (c.folder / "commit.db").read_bytes(), "the snapshot has the damaged value")
@@ -57,7 +58,7 @@ def damage_in_an_obsolete_value_stops_nothing(c: FilledCluster) -> None:
 @scenario
 def recover_saves_what_is_intact_and_lists_the_rest(c: FilledCluster) -> None:
     c.start(size=1)
-    c.put(0, "account", "the-newest-value")
+    revision = c.put(0, "account", "the-newest-value")
     for number in range(8):
         c.put(0, f"filler/{number}", "x" * 1500)
     c.commit(0)
@@ -74,7 +75,7 @@ def recover_saves_what_is_intact_and_lists_the_rest(c: FilledCluster) -> None:
     before = fingerprint(source)
     report = c.etcdutl("recover", source, "--dry-run", status=1)
     check(report.count("Lost") == 1 and "--skip-unreadable" in report and "No acknowledged" not in report, report)
-    c.recover(source, "--skip-unreadable", says='Lost key: "account", last written at revision 62.')
+    c.recover(source, "--skip-unreadable", says=f'Lost key: "account", last written at revision {revision}.')
     check("kvs" not in c.call(5, "kv/range", key=encoded("account")), "an older value has come back")
     check((c.get(5, "filler/0"), c.get(5, "logged/12")) == ("x" * 1500, "logged-12-" + "x" * 1000), "an intact value is lost")
     check(fingerprint(source) == before, "the source was changed")
@@ -231,6 +232,8 @@ def recover_knows_what_the_members_know_by_any_path(c: FilledCluster) -> None:
 
 @scenario
 def a_salvaged_cluster_still_has_root(c: FilledCluster) -> None:
+    # The salvage alone must keep authentication on, and no certificate may stand in for the password.
+    c.leave_out(Part.CLIENT_TLS, Part.USERS)
     c.start(size=1)
     for name in ["root", *(f"user-{number}-" + "x" * 100 for number in range(15))]:
         c.ctl("user", "add", f"{name}:secret")
@@ -250,6 +253,8 @@ def a_salvaged_cluster_still_has_root(c: FilledCluster) -> None:
 
 @scenario
 def a_salvage_does_not_open_a_protected_cluster(c: FilledCluster) -> None:
+    # The salvage alone must keep authentication on, and no certificate may stand in for the password.
+    c.leave_out(Part.CLIENT_TLS, Part.USERS)
     c.start(size=1)
     root = c.enable_auth()
     c.ctl(root, "snapshot", "save", str(c.folder / "users.db"))

@@ -7,7 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from filled import ACCOUNT, PAGE_BYTES, FilledCluster, flip, offsets_of, overwrite, smudge
-from harness import CACHE, Failed, Word, check, encoded, fetch, output, retry
+from harness import CACHE, Failed, Word, check, encoded, output, retry
+from production import Part
 
 Scenario = Callable[[FilledCluster], None]
 SCENARIOS: list[Scenario] = []
@@ -136,7 +137,7 @@ def a_single_member_goes_on_and_is_recovered_with_its_archive(c: FilledCluster) 
     c.launch(0).ready()
     c.expect_unavailable(0, "kv/range", key=encoded("account"))
     c.expect_unavailable(0, "kv/txn", compare=COMPARES_ACCOUNT, success=PUTS_PAID)
-    check("damaged" in fetch(f"{c.servers[0].client}/v3/watch", {"create_request": {"key": encoded("account"), "start_revision": 1}}), "")
+    check("damaged" in c.servers[0].http.fetch("v3/watch", {"create_request": {"key": encoded("account"), "start_revision": 1}}), "")
     check("damaged" in c.ctl("snapshot", "save", str(c.folder / "copy.db"), status=5), "a snapshot has copied the damage")
     for number in range(50):
         c.put(0, "only-in-the-log", str(number))
@@ -144,7 +145,7 @@ def a_single_member_goes_on_and_is_recovered_with_its_archive(c: FilledCluster) 
     c.kill(0)
     c.etcdutl("defrag", "--data-dir", c.servers[0].dir, status=1)
     check("only-in-the-log" in c.etcdutl("recover", c.servers[0].dir, "--dry-run", status=1), "the writes at risk are not named")
-    c.recover(c.servers[0].dir, "--archive", archive)
+    c.recover(c.servers[0].dir, "--archive", archive, *c.archive_key_flags())
     check((c.get(5), c.get(5, "only-in-the-log")) == (ACCOUNT, "49"), "a write is lost")
 
 
@@ -180,6 +181,8 @@ def recover_combines_the_best_log_with_a_sound_database(c: FilledCluster) -> Non
 
 @scenario
 def a_member_from_an_older_snapshot_is_named_and_repaired_on_command(c: FilledCluster) -> None:
+    # Only the member that differs may write the archive.
+    c.leave_out(Part.ARCHIVE)
     c.start(size=1)
     c.put(0, "account", "older")
     c.ctl("snapshot", "save", str(c.folder / "old.db"))
@@ -386,7 +389,7 @@ def overwrites_no_sound_database(c: FilledCluster, is_restarted: bool) -> None:
     if is_restarted:
         c.servers[1].restart()
     else:
-        report = c.etcdutl("recover", "--endpoints", c.servers[1].client, c.servers[0].dir, "--dry-run", status=1)
+        report = c.etcdutl("recover", "--endpoints", c.servers[1].client, *c.tls_flags(), c.servers[0].dir, "--dry-run", status=1)
         check("its data differs from that of other members" in report, report)
     c.servers[2].start()
     retry("m2 catches up, or gets no snapshot", lambda: c.servers[1].logged("differs from that of others") or c.servers[2].logged("ready to serve"))
@@ -476,7 +479,7 @@ def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: FilledCluster)
     c.ctl("compact", "--physical", c.status(0)["header"]["revision"], at=[0])
     retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
     lag(c, 1, writer=0)
-    retry("m1 is ready", lambda: fetch(f"{c.servers[1].client}/readyz") and c.get(1) == ACCOUNT)
+    retry("m1 is ready", lambda: c.servers[1].http.fetch("readyz") and c.get(1) == ACCOUNT)
     check(len(c.set_aside(1, "differed")) == 1, "the old database is gone")
 
 
@@ -532,6 +535,8 @@ def a_leader_that_may_be_wrong_hands_over(c: FilledCluster) -> None:
 
 @scenario
 def a_leader_of_etcd_that_differs_overwrites_no_verified_database(c: FilledCluster) -> None:
+    # The autopilot would take the leadership from etcd.
+    c.leave_out(Part.AUTOPILOT)
     for member in range(3):
         c.launch(member, programs=c.etcd if member == 2 else None)
     c.fill()
@@ -604,7 +609,7 @@ def recover_compares_an_unverified_member_with_its_archive(c: FilledCluster) -> 
     c.start(size=1)
     c.wipe(0)
     c.restore(0, "commit.db")
-    sources: list[Word] = [c.servers[0].dir, "--archive", c.folder / "archive"]
+    sources: list[Word] = [c.servers[0].dir, "--archive", c.folder / "archive", *c.archive_key_flags()]
     c.launch(0, f"--archive-to={c.folder}/archive").ready()
     c.ctl("archive", "status", "--wait=100s")
     c.put(0, "late", "yes")
