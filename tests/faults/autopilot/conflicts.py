@@ -7,6 +7,7 @@ import subprocess
 
 from harness import Failed, eventually
 from joining import JoiningCluster, expect
+from production import Part
 from scenarios import AUTOPILOT, scenario
 
 
@@ -42,6 +43,7 @@ def a_wrong_list_of_members_does_not_lead(c: JoiningCluster) -> None:
     for member in everybody:
         c.launch(member, f"--max-learners={2 if member == 1 else 1}", among=everybody, release="3.7")
     await_page(c, 1, "version", '"storage":"3.7.0"')
+    c.await_production()
     expect([add_learner(c, learner, through=2) for learner in (4, 5)], [True, False])
     eventually("m1 has a member more", lambda: len(listed(c, 1)) == len(listed(c, 2)) + 1)
     for member in (2, 3, 1):
@@ -67,7 +69,10 @@ def a_wrong_list_of_members_does_not_lead(c: JoiningCluster) -> None:
 
 def follows_etcd(c: JoiningCluster, etcd_max: int, own_max: int) -> None:
     """The log has a second learner that is gone again, and one that stays, or that was refused twice."""
+    # The autopilot would take the leadership from etcd.
+    c.leave_out(Part.AUTOPILOT)
     c.launch(1, f"--max-learners={etcd_max}", among=[1], release="3.7").ready()
+    c.await_production()
     await_page(c, 1, "version", '"etcdcluster":"3.7.0"')
     is_admitted = etcd_max > 1
     expect([add_learner(c, learner, through=1) for learner in (4, 5)], [True, is_admitted])
@@ -104,6 +109,7 @@ def settings_outlast_copies_and_deletions(c: JoiningCluster) -> None:
         return {key: value for key, value in zip(lines[::2], lines[1::2]) if "/confirmed/" not in key}
 
     c.found(*AUTOPILOT)
+    c.move_archive()
     c.launch(6, f"--join={c.urls(6)}", "--cluster-size=1", "--initial-cluster-token=other").ready()
     eventually("the other size", lambda: c.ctl("get", "/quorate/cluster/size", at=[6]))
     c.ctl("put", "/zone", "copied", at=[6])
@@ -113,10 +119,12 @@ def settings_outlast_copies_and_deletions(c: JoiningCluster) -> None:
     expect("quorate" in c.ctl("export", "", at=[1]), False)
     (c.folder / "all.yaml").write_text("/quorate/cluster/size: 1\n/a: b\n")
     expect("1 to add, 0 to change, 0 to delete" in c.ctl("import", "", f"{c.folder}/all.yaml", "--prune", "--force", at=[1]), True)
+    destination = [f"--dest-{word[2:]}" if word.startswith("--") else word for word in c.tls_flags()]
+    mirroring = [f"--endpoints={c.urls(6)}", *c.tls_flags(), "make-mirror", *destination, c.urls(1)]
     for folder in (c.ours, c.references["3.7"]):
         c.ctl("del", "/zone", at=[1])
         written = c.ctl("get", "--prefix", "/quorate/", "-w", "fields", at=[1]).count('"Version" : 1\n')
-        with subprocess.Popen([folder / "etcdctl", f"--endpoints={c.urls(6)}", "make-mirror", c.urls(1)], stdout=subprocess.DEVNULL) as mirror:
+        with subprocess.Popen([folder / "etcdctl", *mirroring], stdout=subprocess.DEVNULL) as mirror:
             try:
                 eventually("the last key is mirrored", lambda: c.ctl("get", "/zone", at=[1]))
             finally:
@@ -162,7 +170,10 @@ def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: JoiningClu
 
 @scenario
 def settings_are_restored_under_a_leader_that_runs_etcd(c: JoiningCluster) -> None:
+    # The autopilot would take the leadership from etcd.
+    c.leave_out(Part.AUTOPILOT)
     c.launch(1, among=[1], release="3.7").ready()
+    c.await_production()
     c.join(2)
     c.await_members("m1 m2")
     c.ctl("autopilot", "pause", at=[1])
@@ -227,6 +238,7 @@ def a_machine_that_missed_a_restore_is_named_and_joins_as_advised(c: JoiningClus
     c.ctl("snapshot", "save", str(c.folder / "backup.db"), at=[1])
     for member in (1, 2, 3):
         c.kill(member)
+    c.move_archive()
     token = "--initial-cluster-token=restored"
     for member in (1, 2):
         shutil.rmtree(c.servers[member].dir)
@@ -290,7 +302,9 @@ def the_smaller_of_two_clusters_is_not_ready(c: JoiningCluster) -> None:
     c.found()
     c.wipe(3)
     c.ctl("member", "remove", f"{c.members()['m3']:x}")
-    c.launch(3, among=[3]).ready().stop()
+    c.launch(3, among=[3]).ready()
+    c.await_production()
+    c.servers[3].stop()
     c.join(3).ready()
     expect(c.page(3, "readyz")[0], 503)
     await_page(c, 3, "readyz", "[-]join failed: --join leads to another cluster")
@@ -348,6 +362,7 @@ def a_restore_with_the_old_ids_removes_no_living_voter(c: JoiningCluster) -> Non
     for member in everybody:
         c.wipe(member)
         c.etcdutl("snapshot", "restore", "backup.db", *c.identity(member, everybody), "--bump-revision=0")
+    c.move_archive()
     for member in everybody:
         c.join(member, "--autopilot")
     c.await_note("Removes no living voter")

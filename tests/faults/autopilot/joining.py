@@ -19,6 +19,8 @@ def expect(found: object, wanted: object) -> None:
 
 
 class JoiningCluster(Cluster):
+    long_form_uses_production = True
+
     def __init__(self, ours: Path, is_long_form: bool, references: dict[str, Path]) -> None:
         super().__init__(ours, is_long_form)
         self.references = references

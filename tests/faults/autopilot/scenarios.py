@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from harness import Failed, compile_fault_tool, eventually
 from joining import JoiningCluster, expect
+from production import Part
 
 Scenario = Callable[[JoiningCluster], None]
 SCENARIOS: list[Scenario] = []
@@ -36,6 +37,8 @@ def slow_disk_outranks_priority(c: JoiningCluster) -> None:
         eventually(f"{name} leads", lambda: c.reported_leader() == name, 300)
         c.measured(f"{name} leads after", time.monotonic() - began, secs_max)
 
+    # The priorities alone must move the leadership.
+    c.leave_out(Part.AUTOPILOT)
     slow_disk = compile_fault_tool("slow-disk", c.folder)
     # m2 has no flag, and starts last, so that m1 needs no hand-over to lead.
     for member, flags in [(1, ["--leader-priority=5"]), (3, ["--leader-priority=0"]), (2, [])]:
@@ -65,6 +68,7 @@ def disks_are_wiped_in_turn(c: JoiningCluster) -> None:
 def beside_etcd(c: JoiningCluster, release: str) -> None:
     """Two joiners come at once. The long form wipes their disks. Then the member of etcd leaves."""
     c.launch(1, among=[1], release=release).ready()
+    c.await_production()
     for member in (2, 3):
         c.join(member)
     c.await_members("m1 m2 m3")
@@ -136,6 +140,7 @@ def a_wiped_voter_returns_before_the_spare(c: JoiningCluster) -> None:
 
 @scenario
 def a_wiped_voter_returns_before_a_spare_that_promotes_itself(c: JoiningCluster) -> None:
+    c.leave_out(Part.AUTOPILOT)
     returns_before_the_spare(c, "--max-learners=2")
 
 
@@ -159,6 +164,7 @@ def a_replacement_is_not_ready_while_the_dead_voter_counts(c: JoiningCluster) ->
 @scenario
 def the_autopilot_works_among_members_of_etcd(c: JoiningCluster) -> None:
     c.launch(1, among=[1], release="3.7").ready()
+    c.await_production()
     c.join(2, *AUTOPILOT)
     eventually("m2 leads", lambda: c.reported_leader() == "m2")
     c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}", at=[2])
@@ -270,6 +276,7 @@ def wrong_joins_change_nothing(c: JoiningCluster) -> None:
 
 @scenario
 def with_tls_and_users(c: JoiningCluster) -> None:
+    c.leave_out(Part.CLIENT_TLS, Part.PEER_TLS, Part.USERS)
     c.certify("ca")
     for name in ("member", "root"):
         c.certify(name, issuer="ca", address="127.0.0.1")
@@ -313,6 +320,7 @@ def a_restored_cluster_has_its_own_token(c: JoiningCluster) -> None:
     c.ctl("snapshot", "save", f"{c.folder}/backup.db", at=[1])
     for member in (1, 2, 3):
         c.wipe(member)
+    c.move_archive()
     token = "--initial-cluster-token=new"
     c.etcdutl("snapshot", "restore", "backup.db", *c.identity(1, [1]), token)
     c.join(1, "--cluster-size=3", token).await_line("a setting that the cluster lacked")

@@ -10,6 +10,7 @@ from cluster import Server
 from conflicts import await_page, kinds_of_findings
 from harness import retry
 from joining import JoiningCluster, expect
+from production import Part
 from scenarios import scenario
 
 # No member listens there, so several scenarios can use it at once.
@@ -23,11 +24,13 @@ def start_as_a_package(c: JoiningCluster, member: int, release: str = "") -> Ser
 
 @scenario
 def only_a_cluster_that_was_never_used_gives_way(c: JoiningCluster) -> None:
-    for member, release in ((1, ""), (2, "3.5"), (3, "")):
-        start_as_a_package(c, member, release)
-        c.ctl("endpoint", "health", at=[member])
-    # The state has no trace of this lease.
-    c.ctl("lease", "revoke", c.ctl("lease", "grant", "60", at=[3]).split()[1], at=[3])
+    # A package starts its member with the default settings.
+    with c.without(*Part):
+        for member, release in ((1, ""), (2, "3.5"), (3, "")):
+            start_as_a_package(c, member, release)
+            c.ctl("endpoint", "health", at=[member])
+        # The state has no trace of this lease.
+        c.ctl("lease", "revoke", c.ctl("lease", "grant", "60", at=[3]).split()[1], at=[3])
     for server in c.servers.values():
         server.stop()
     for member in (1, 2):
@@ -41,8 +44,9 @@ def only_a_cluster_that_was_never_used_gives_way(c: JoiningCluster) -> None:
 
 @scenario
 def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: JoiningCluster) -> None:
-    for member, release in ((1, ""), (2, "3.5")):
-        start_as_a_package(c, member, release).stop()
+    with c.without(*Part):
+        for member, release in ((1, ""), (2, "3.5")):
+            start_as_a_package(c, member, release).stop()
     for member in (1, 2):
         c.launch(member, among=[1, 2])
     c.await_members("m1 m2")
@@ -51,6 +55,8 @@ def a_cluster_that_was_never_used_gives_way_to_a_static_one(c: JoiningCluster) -
 
 @scenario
 def a_cluster_that_join_has_founded_does_not_give_way(c: JoiningCluster) -> None:
+    # With a user, the cluster would count as used anyway.
+    c.leave_out(Part.USERS)
     for _ in range(2):
         c.launch(1, f"--initial-advertise-peer-urls={DEFAULT_PEER_URL}", f"--join={c.urls(1)}", "--cluster-size=1").ready().stop()
     expect(list(c.folder.glob("m1/removed-*")), [])
@@ -58,6 +64,7 @@ def a_cluster_that_join_has_founded_does_not_give_way(c: JoiningCluster) -> None
 
 @scenario
 def a_password_that_root_cannot_get_is_refused(c: JoiningCluster) -> None:
+    c.leave_out(Part.USERS)
     (c.folder / "password").write_text(73 * "p")
     flags = ["--enable-auth", "--root-password-file=password"]
     c.expect_refusal(c.join(1, "--cluster-size=3", *flags), "has 73 bytes")
@@ -101,6 +108,7 @@ def a_full_database_takes_a_pause_also_beside_etcd(c: JoiningCluster) -> None:
         c.launch(member, "--quota-backend-bytes=1000000", among=[1, 2], release=release)
     c.await_members("m1 m2")
     c.servers[1].ready()
+    c.await_production()
     while c.page(1, "v3/kv/put", {"key": "aw==", "value": os.urandom(50_000).hex()})[0] == 200:
         pass
     for command, value in (("pause", "true"), ("resume", ""), ("pause", "true")):
