@@ -12,6 +12,7 @@ from context import BUMP, Context
 from harness import CACHE, Word, check, retry
 from history import History
 from processes import Sandbox, ask
+from production import Part
 from proxy import FAULTS, Proxy
 
 LAG_SECS_MAX = 10
@@ -22,7 +23,7 @@ StartStore = Callable[[Sandbox, Path, int], stores.Store]
 
 class Archive:
     def __init__(self, context: Context, url: str, *key_flags: Word) -> None:
-        self.context, self.arguments = context, [url, *key_flags]
+        self.context, self.arguments = context, [url, *(key_flags or context.sandbox.archive_key_flags())]
 
     def run(self, command: str, *words: Word) -> str:
         return self.context.sandbox.run(self.context.etcdutl, "archive", command, *self.arguments, *words)
@@ -73,7 +74,7 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     flags = ["--archive-to", store.url, "--archive-key-file", "key", "--archive-snapshot-interval", "20s"]
     sandbox.found([(context.etcd, flags)] * 3)
     history = History(sandbox, context.options.seed)
-    archive.wait_for(2)
+    archive.wait_for(history.first_revision)
     begin = time.time()
     store.proxy.fault_share = FAULT_SHARE
 
@@ -118,7 +119,7 @@ def restore_moment(archive: Archive, history: History, moment: float) -> None:
     revision = archive.restore(history, "--to-time", text)
     expected = history.acknowledged_before(moment - LAG_SECS_MAX)
     check(revision >= expected, f"{text} gives revision {revision}, but {expected} was acknowledged {LAG_SECS_MAX} s before")
-    later = [step for step in range(2, revision + 1) if history.by_revision[step].sent > moment]
+    later = [step for step in range(history.first_revision, revision + 1) if history.by_revision[step].sent > moment]
     check(not later, f"{text} gives revisions that were written later: {later[:5]}")
 
 
@@ -130,7 +131,7 @@ def retention(context: Context, start_store: StartStore) -> str:
     flags = ["--archive-to", store.url, "--archive-snapshot-interval", "8s", "--archive-retention", "4s"]
     sandbox.found([(context.etcd, flags)])
     history = History(sandbox, context.options.seed)
-    archive.wait_for(2)
+    archive.wait_for(history.first_revision)
     first_newest = archive.revisions()[1]
     suffer_every_fault(store.proxy, share_afterwards=0)
     retry("the retention", lambda: archive.revisions()[0] > first_newest)
@@ -168,8 +169,11 @@ def over_tls(context: Context) -> str:
 def etcd_leads(context: Context) -> str:
     """Each of our members archives in turn behind a leader of etcd, which then restores the plain snapshot file."""
     sandbox = context.sandbox
-    archive = Archive(context, f"file://{sandbox.folder}/archive")
-    ours = (context.etcd, ["--archive-to", *archive.arguments])
+    # The autopilot would take the leadership from etcd.
+    sandbox.leave_out(Part.AUTOPILOT)
+    url = f"file://{sandbox.folder}/archive"
+    archive = Archive(context, url)
+    ours = (context.etcd, ["--archive-to", url])
     sandbox.found([(context.reference / "etcd", []), ours, ours])
     history = History(sandbox, context.options.seed)
     for away in sandbox.members[1:]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from harness import reference
 from history import Keys, keys_of
 from processes import Sandbox, ask
+from production import Part
 
 BUMP = 1_000_000_000
 # The only member of each restored cluster.
@@ -28,7 +29,9 @@ class Context:
 
     def read_restored(self, program: Path | None = None) -> tuple[Keys, int]:
         """Starts a member on the restored directory, returns its keys and its revision, and removes it."""
-        member = self.sandbox.add(RESTORED, program or self.etcd, among=[RESTORED])
+        # The autopilot would write to the keys that are compared, and nobody reads an archive of this member.
+        with self.sandbox.without(Part.AUTOPILOT, Part.ARCHIVE):
+            member = self.sandbox.add(RESTORED, program or self.etcd, among=[RESTORED])
         response = ask(member, "kv/range", {"key": "AA==", "range_end": "AA=="})
         member.wipe()
         return keys_of(response), int(response["header"]["revision"])

@@ -72,6 +72,9 @@ class History:
         self.by_revision: dict[int, Write] = {}
         self.lock = threading.Lock()
         self.stopped = threading.Event()
+        # If the cluster has an autopilot, that has written its settings before the first write of this history.
+        before = ask(sandbox.leader(), "kv/range", {"key": "AA==", "range_end": "AA=="})
+        self.keys_before, self.first_revision = keys_of(before), int(before["header"]["revision"]) + 1
         sandbox.leader().call("lease/grant", {"ID": LEASE, "TTL": 36000}, 60)
         sandbox.callback(self.stopped.set)
         self.writers = [threading.Thread(target=self.write, daemon=True) for _ in range(WRITERS)]
@@ -103,7 +106,7 @@ class History:
         """Learns the write of every revision up to the current one, which it returns."""
         member = self.sandbox.leader()
         newest = int(ask(member, "kv/range", {"key": encoded("write")})["header"]["revision"])
-        for revision in range(2, newest + 1):
+        for revision in range(self.first_revision, newest + 1):
             if revision not in self.by_revision:
                 self.learn(keys_of(ask(member, "kv/range", {"key": encoded("write"), "revision": revision})), revision)
         return newest
@@ -116,11 +119,11 @@ class History:
         """The highest revision that a client had seen by then."""
         with self.lock:
             seen = [revision for revision, write in self.by_revision.items() if write.acknowledged and write.acknowledged < moment]
-        return max(seen, default=1)
+        return max(seen, default=self.first_revision - 1)
 
     def compare(self, restored: Keys, revision: int) -> None:
-        expected: Keys = {}
-        for step in range(2, revision + 1):
+        expected = dict(self.keys_before)
+        for step in range(self.first_revision, revision + 1):
             check(step in self.by_revision, f"the cluster never had revision {step}")
             self.by_revision[step].apply(expected, step)
         different = sorted(key for key in expected.keys() | restored.keys() if expected.get(key) != restored.get(key))

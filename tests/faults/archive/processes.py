@@ -21,9 +21,10 @@ def ask(member: Server, path: str, request: Json) -> Json:
 
 class Sandbox(Cluster):
     call_timeout_secs = CALL_TIMEOUT_SECS
+    long_form_uses_production = True
 
-    def __init__(self, ours: Path) -> None:
-        super().__init__(ours)
+    def __init__(self, ours: Path, is_long_form: bool = False) -> None:
+        super().__init__(ours, is_long_form)
         self.free_ports = (self.port(0, offset) for offset in OTHER_PORTS)
         # Those that `found` has started.
         self.members: list[Server] = []
@@ -37,6 +38,7 @@ class Sandbox(Cluster):
         """Starts a cluster, given the program and the flags of each member."""
         among = range(len(members))
         self.members = [self.add(number, program, *flags, among=among) for number, (program, flags) in enumerate(members)]
+        self.await_production()
         self.wait()
 
     def wait(self) -> None:

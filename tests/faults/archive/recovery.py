@@ -132,7 +132,9 @@ def member_and_archive(context: Context) -> str:
     retry("the loss of the leader", lambda: "leader" not in ask(running, "maintenance/status", {}))
 
     endpoint = running.client.removeprefix("http://")
-    check(plan(context, old.dir, "--archive", "earlier", "--endpoints", endpoint)["chosen"] == endpoint, "the member has the most")
-    recover(context, history, last, old.dir, "--archive", "earlier", "--endpoints", endpoint)
-    recover(context, history, archived, old.dir, "--archive", "earlier")
+    files: list[Word] = [old.dir, "--archive", "earlier", *sandbox.archive_key_flags()]
+    member = ["--endpoints", endpoint, *sandbox.tls_flags()]
+    check(plan(context, *files, *member)["chosen"] == endpoint, "the member has the most")
+    recover(context, history, last, *files, *member)
+    recover(context, history, archived, *files)
     return f"revision {last} from the member, {archived} from the archive"
