@@ -2,17 +2,17 @@
 //! revision, none may be applied twice, acknowledged compactions must hold, and the revision must never have decreased.
 
 use crate::BoxError;
-use client::rpc::etcdserverpb::kv_client::KvClient;
-use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest};
+use crate::cluster::client::MemberClient;
+use crate::cluster::configuration::{Configuration, Program};
+use crate::cluster::{RECOVERY, member};
+use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 use testkit::TempDir;
-use testkit::server::ServerConfig;
+use testkit::cluster::{Address, Cluster, Member};
 use tokio::sync::watch;
-use tonic::transport::Channel;
 
 const WRITERS: usize = 20;
 /// The number of acknowledged writes after which the server is killed. They are more than lie between two snapshots.
@@ -38,20 +38,25 @@ struct Progress {
 }
 
 /// Kills the server `cycles` times. Returns a summary, or an error if something was lost.
-pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<String, BoxError> {
+pub async fn run(program: &Program, cycles: u64, seed: u64, port: u16) -> Result<String, BoxError> {
     let scratch = TempDir::new("crash");
-    let config =
-        ServerConfig::new(binary, scratch.path().join("data"), port).with(["--snapshot-count", SNAPSHOT_COUNT]);
+    let server = member::new("default", &program.binary, Address::loopback(port), scratch.path())?;
+    let mut cluster = Cluster::new([server.with(["--snapshot-count", SNAPSHOT_COUNT])]);
+    let configuration = Configuration::apply(program, &mut cluster)?;
+    // The server is dropped first, since it uses the files of the configuration.
+    let mut server = cluster[0].detach();
+    let url = server.client_url();
+    let connect = || configuration.connect(&url, LIMIT);
     let mut random = StdRng::seed_from_u64(seed);
     let (mut acknowledged, mut highest, mut unknown, mut compactions) = (Acknowledged::new(), 0, 0, 0);
-    let mut server = config.start()?;
+    start(&mut server, &connect()?).await?;
     for cycle in 0..cycles {
         let progress = watch::Sender::new(Progress::default());
         let mut writers = tokio::task::JoinSet::new();
         for writer in 0..WRITERS {
-            writers.spawn(write(config.url(), format!("c{cycle}/w{writer}"), progress.clone()));
+            writers.spawn(write(connect()?, format!("c{cycle}/w{writer}"), progress.clone()));
         }
-        let compactor = tokio::spawn(compact(config.url(), progress.clone()));
+        let compactor = tokio::spawn(compact(connect()?, progress.clone()));
         let (writes, mut receiver) = (random.random_range(WRITES), progress.subscribe());
         let enough = receiver.wait_for(|done| done.writes >= writes && done.compactions > 0);
         if tokio::time::timeout(LIMIT, enough).await.is_err() {
@@ -59,9 +64,7 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
         }
         // Otherwise each kill would come right after a response.
         tokio::time::sleep(Duration::from_millis(random.random_range(0..30))).await;
-        if !server.alive()? {
-            return Err(format!("cycle {cycle}: the server ended by itself:\n{}", server.tail()).into());
-        }
+        server.check_not_ended().map_err(|why| format!("cycle {cycle}: {why}"))?;
         server.kill()?;
         while let Some(written) = writers.join_next().await {
             acknowledged.extend(written?);
@@ -70,13 +73,14 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
         let done = *progress.borrow();
         compactions += done.compactions;
 
-        server = config.start()?;
-        let (revision, kept) = check(&config, &acknowledged, highest).await?;
-        check_compacted(&config, done.compacted).await?;
+        let client = connect()?;
+        start(&mut server, &client).await?;
+        let (revision, kept) = check(&client, &acknowledged, highest).await?;
+        check_compacted(&client, done.compacted).await?;
         (highest, unknown) = (revision, kept - acknowledged.len());
     }
-    server.stop()?;
-    let mut files = std::fs::read_dir(config.data.join("member/snap"))?.flatten();
+    member::stop(&mut server).await?;
+    let mut files = std::fs::read_dir(server.data.join("member/snap"))?.flatten();
     if !files.any(|file| file.path().extension().is_some_and(|extension| extension == "snap")) {
         return Err("the server never took a snapshot".into());
     }
@@ -87,10 +91,14 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
     ))
 }
 
+async fn start(server: &mut Member, client: &MemberClient) -> Result<(), BoxError> {
+    server.start()?;
+    member::wait_until_ready(server, RECOVERY, async || client.get("probe", false).await).await
+}
+
 /// Writes new keys until the server stops. Returns the acknowledged writes.
-async fn write(url: String, name: String, progress: watch::Sender<Progress>) -> Acknowledged {
+async fn write(client: MemberClient, name: String, progress: watch::Sender<Progress>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
-    let Ok(mut kv) = KvClient::connect(url).await else { return acknowledged };
     let mut receiver = progress.subscribe();
     for count in 0.. {
         // A compaction takes time for each key. Unlimited writes meanwhile would make the cycles grow exponentially.
@@ -98,7 +106,7 @@ async fn write(url: String, name: String, progress: watch::Sender<Progress>) -> 
             break;
         }
         let key = format!("{name}/{count:06}");
-        let Some(revision) = put(&mut kv, &key).await else { break };
+        let Some(revision) = put(&client, &key).await else { break };
         acknowledged.insert(key, revision);
         progress.send_modify(|done| done.writes += 1);
     }
@@ -106,10 +114,9 @@ async fn write(url: String, name: String, progress: watch::Sender<Progress>) -> 
 }
 
 /// Compacts again and again until the server stops, so that kills interrupt compactions.
-async fn compact(url: String, progress: watch::Sender<Progress>) {
-    let Ok(mut kv) = KvClient::connect(url).await else { return };
-    while let Some(revision) = put(&mut kv, OVERWRITTEN).await {
-        if kv.compact(CompactionRequest { revision, physical: true }).await.is_err() {
+async fn compact(client: MemberClient, progress: watch::Sender<Progress>) {
+    while let Some(revision) = put(&client, OVERWRITTEN).await {
+        if client.compact(revision).await.is_err() {
             return;
         }
         progress.send_modify(|done| (done.compactions, done.compacted) = (done.compactions + 1, revision));
@@ -117,20 +124,18 @@ async fn compact(url: String, progress: watch::Sender<Progress>) {
 }
 
 /// Returns the revision, or `None` if the write was not acknowledged.
-async fn put(kv: &mut KvClient<Channel>, key: &str) -> Option<i64> {
-    let request = PutRequest { key: key.to_owned().into(), value: vec![b'x'; 100].into(), ..Default::default() };
-    Some(kv.put(request).await.ok()?.into_inner().header?.revision)
+async fn put(client: &MemberClient, key: &str) -> Option<i64> {
+    Some(client.put(key, vec![b'x'; 100]).await.ok()?.header?.revision)
 }
 
 /// Returns an error unless the revisions before `compacted` are gone, and the newest value of their key is not.
-async fn check_compacted(config: &ServerConfig, compacted: i64) -> Result<(), BoxError> {
-    let mut kv = KvClient::connect(config.url()).await?;
+async fn check_compacted(client: &MemberClient, compacted: i64) -> Result<(), BoxError> {
     let at = |revision| RangeRequest { key: OVERWRITTEN.into(), revision, ..Default::default() };
-    match kv.range(at(compacted - 1)).await {
+    match client.range(at(compacted - 1)).await {
         Err(status) if status.message().ends_with("required revision has been compacted") => {}
         other => return Err(format!("a read before the compaction at {compacted} returned {other:?}").into()),
     }
-    match &kv.range(at(0)).await?.into_inner().kvs[..] {
+    match &client.range(at(0)).await?.kvs[..] {
         [pair] if pair.mod_revision >= compacted => Ok(()),
         other => Err(format!("{OVERWRITTEN} was acknowledged at {compacted} and is {other:?}").into()),
     }
@@ -138,11 +143,10 @@ async fn check_compacted(config: &ServerConfig, compacted: i64) -> Result<(), Bo
 
 /// Returns an error unless all acknowledged writes exist at their revisions. Otherwise returns the revision and the
 /// number of keys.
-async fn check(config: &ServerConfig, acknowledged: &Acknowledged, highest: i64) -> Result<(i64, usize), BoxError> {
-    let mut kv = KvClient::connect(config.url()).await?.max_decoding_message_size(usize::MAX);
+async fn check(client: &MemberClient, acknowledged: &Acknowledged, highest: i64) -> Result<(i64, usize), BoxError> {
     let (mut next, mut found, mut revision) = (b"c".to_vec(), BTreeMap::new(), 0);
     loop {
-        let page = page(&mut kv, &next).await?;
+        let page = page(client, &next).await?;
         revision = page.header.map_or(revision, |header| header.revision);
         for pair in &page.kvs {
             let key = String::from_utf8(pair.key.to_vec())?;
@@ -168,8 +172,8 @@ async fn check(config: &ServerConfig, acknowledged: &Acknowledged, highest: i64)
     Ok((revision, found.len()))
 }
 
-async fn page(kv: &mut KvClient<Channel>, from: &[u8]) -> Result<proto::etcdserverpb::RangeResponse, BoxError> {
+async fn page(client: &MemberClient, from: &[u8]) -> Result<RangeResponse, BoxError> {
     let request =
         RangeRequest { key: from.to_vec().into(), range_end: "d".into(), limit: PAGE_KEYS, ..Default::default() };
-    Ok(kv.range(request).await?.into_inner())
+    Ok(client.range(request).await?)
 }

@@ -6,6 +6,7 @@ use std::time::Instant;
 use nonpoison::Mutex;
 use operator::{Abilities, Action, Program, expected_events, format_actions, generate, shrink};
 
+use crate::backend::AUTH_ENABLED;
 use crate::isolated::{self, Counts, Verdict};
 use crate::options::{Extent, Options};
 use crate::{BoxError, flags};
@@ -53,16 +54,18 @@ struct Totals {
 /// Returns whether all seeds have passed, and the expected events have happened.
 pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
     let abilities = Abilities {
-        flags: flags::choices()?,
+        flags: flags::choices(options.is_production)?,
         programs: options.programs.others(),
         can_damage: true,
         has_doctor: true,
+        has_archive: options.is_production,
         ..Abilities::default()
     };
     let expected = match options.extent {
         // A single seed may have one member, or only members of etcd.
         Extent::Seeds(..5) => vec!["write acknowledged"],
         Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
+        Extent::Time(_) if options.is_production => [expected_events(&abilities), vec![AUTH_ENABLED]].concat(),
         Extent::Time(_) => expected_events(&abilities),
     };
     run_generated(options, |seed| generate(seed, &abilities), &expected)
@@ -122,7 +125,7 @@ pub fn replay<A: Script>(options: &Options, actions: &[A]) -> Result<bool, BoxEr
 pub fn run_and_report<A: Script>(options: &Options, title: &str, actions: &[A]) -> Result<Verdict, BoxError> {
     let began = Instant::now();
     let run = isolated::Run::new(title)?;
-    let verdict = run.perform(&options.programs, actions)?;
+    let verdict = run.perform(options, actions)?;
     let secs = began.elapsed().as_secs();
     let Some((check, detail)) = &verdict.failure else {
         println!("ok     {title}: {} actions, {secs} s", actions.len());
@@ -132,18 +135,18 @@ pub fn run_and_report<A: Script>(options: &Options, title: &str, actions: &[A]) 
     println!(
         "FAILED {title} after {secs} s: it does not hold that {check}: {detail}\n  logs: {}\n  {}",
         run.keep_logs().display(),
-        replay_options(actions),
+        replay_options(options, actions),
     );
     if !options.shrink_for.is_zero() {
         let shortened = shorten(options, actions, check);
         let lengths = format!("{} of {} actions", shortened.len(), actions.len());
-        println!("{title} also fails with {lengths}:\n  {}", replay_options(&shortened));
+        println!("{title} also fails with {lengths}:\n  {}", replay_options(options, &shortened));
     }
     Ok(verdict)
 }
 
-fn replay_options<A: Script>(actions: &[A]) -> String {
-    format!("{} '{}'", [A::OPTIONS, &["--replay"]].concat().join(" "), A::format(actions))
+fn replay_options<A: Script>(options: &Options, actions: &[A]) -> String {
+    format!("{} '{}'", [options.for_replay(A::OPTIONS), vec!["--replay"]].concat().join(" "), A::format(actions))
 }
 
 fn shorten<A: Script>(options: &Options, actions: &[A], check: &str) -> Vec<A> {
@@ -152,7 +155,7 @@ fn shorten<A: Script>(options: &Options, actions: &[A], check: &str) -> Vec<A> {
         if Instant::now() > deadline {
             return false;
         }
-        match isolated::Run::new("shrink").and_then(|run| run.perform(&options.programs, candidate)) {
+        match isolated::Run::new("shrink").and_then(|run| run.perform(options, candidate)) {
             Ok(verdict) => verdict.failure.is_some_and(|(broken, _)| broken == check),
             Err(error) => {
                 println!("a shorter list could not run: {error}");

@@ -6,11 +6,16 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use client::methods;
 use nonpoison::Mutex;
 use operator::{ClientEvent, LEASE_TTL, MACHINES_MAX, Machine, Service};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
+use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, TxnRequest};
+use proto::keys::{created_at, operation};
 use serde_json::json;
 
-use crate::gateway::{Gateway, encode, number};
+use crate::connection::{Connection, Connectors, put_request};
 
 const KEYS: &str = "load/";
 const WRITE_INTERVAL: Duration = Duration::from_millis(350);
@@ -28,6 +33,7 @@ const REGISTERED_KEY: &str = "registered";
 #[derive(Clone)]
 pub struct Clients {
     began: Instant,
+    tls: Option<Connectors>,
     shared: Arc<Mutex<Shared>>,
 }
 
@@ -46,32 +52,30 @@ struct Shared {
 }
 
 /// The numbers of the keys that the writer has put.
-pub fn read_keys(gateway: Gateway) -> Option<BTreeSet<u64>> {
-    gateway.read_folder(KEYS)?.keys().map(|key| key.parse().ok()).collect()
+pub fn read_keys(connection: &Connection) -> Option<BTreeSet<u64>> {
+    connection.read_folder(KEYS)?.keys().map(|key| key.parse().ok()).collect()
 }
 
 /// Registers the instance if this cluster has never had it, and otherwise looks for it.
-fn keep_instance(gateway: Gateway) -> Option<ClientEvent> {
+fn keep_instance(connection: &Connection) -> Option<ClientEvent> {
     let check = json!({"target": "tcp", "interval": "2s", "timeout": "2s", "deregister_after": "8s"});
     let instance = json!({"address": SERVICE_ADDRESS.ip(), "port": SERVICE_ADDRESS.port(), "check": check});
-    let put = |key: &str, value: &str| json!({"request_put": {"key": encode(key), "value": encode(value)}});
-    let response = gateway.call(
-        "kv/txn",
-        json!({
-            "compare": [{"key": encode(REGISTERED_KEY), "target": "VERSION", "result": "EQUAL", "version": 0}],
-            "success": [put(REGISTERED_KEY, ""), put(INSTANCE_KEY, &instance.to_string())],
-            "failure": [{"request_range": {"key": encode(INSTANCE_KEY), "count_only": true}}],
-        }),
-    )?;
-    let found = response["responses"][0].get("response_range")?;
-    let cluster = number(&response["header"]["cluster_id"]);
-    Some(ClientEvent::LookedUp { cluster, is_registered: number::<u64>(&found["count"]) > 0 })
+    let put = |key: &str, value: &str| operation(Request::RequestPut(put_request(key, value)));
+    let count = RangeRequest { key: INSTANCE_KEY.into(), count_only: true, ..RangeRequest::default() };
+    let request = TxnRequest {
+        compare: vec![created_at(&REGISTERED_KEY.into(), 0)],
+        success: vec![put(REGISTERED_KEY, ""), put(INSTANCE_KEY, &instance.to_string())],
+        failure: vec![operation(Request::RequestRange(count))],
+    };
+    let response = connection.call(&methods::TXN, request)?;
+    let Response::ResponseRange(found) = response.responses.first()?.response.as_ref()? else { return None };
+    Some(ClientEvent::LookedUp { cluster: response.header?.cluster_id, is_registered: found.count > 0 })
 }
 
 impl Clients {
     /// The threads end with the process.
-    pub fn start(began: Instant) -> Clients {
-        let clients = Clients { began, shared: Arc::default() };
+    pub fn start(began: Instant, tls: Option<Connectors>) -> Clients {
+        let clients = Clients { began, tls, shared: Arc::default() };
         let service = TcpListener::bind(SERVICE_ADDRESS).expect("the namespace is new");
         std::thread::spawn(move || service.incoming().for_each(drop));
         for machine in 1..=MACHINES_MAX {
@@ -110,14 +114,14 @@ impl Clients {
             let quiet_until = self.shared.lock().quiet_until;
             std::thread::sleep(quiet_until.saturating_sub(self.began.elapsed()));
             let Some(address) = self.shared.lock().addresses.get(&machine).copied() else { continue };
-            let gateway = Gateway { address, timeout: TIMEOUT };
+            let connection = Connection::new(address, TIMEOUT, self.tls.clone());
             let began_at = self.began.elapsed();
-            let written = self.write(gateway);
-            self.note_turn(machine, began_at, written.is_some() && gateway.can_read());
+            let written = self.write(&connection);
+            self.note_turn(machine, began_at, written.is_some() && connection.can_read());
             let Some(cluster) = written else { continue };
             if turn.is_multiple_of(WRITES_PER_RENEWAL) {
-                let event = self.keep_lease(gateway, cluster);
-                let of_instance = keep_instance(gateway);
+                let event = self.keep_lease(&connection, cluster);
+                let of_instance = keep_instance(&connection);
                 self.shared.lock().events.extend(event.into_iter().chain(of_instance));
             }
         }
@@ -135,7 +139,7 @@ impl Clients {
     }
 
     /// Returns the cluster that has acknowledged the write.
-    fn write(&self, gateway: Gateway) -> Option<u64> {
+    fn write(&self, connection: &Connection) -> Option<u64> {
         let key = {
             let mut shared = self.shared.lock();
             shared.keys_used += 1;
@@ -143,33 +147,28 @@ impl Clients {
         };
         let sent_at = self.began.elapsed();
         let value_bytes = if key.is_multiple_of(WRITES_PER_LARGE_ONE) { LARGE_VALUE_BYTES } else { 1 };
-        let header = &gateway.put(&format!("{KEYS}{key}"), value_bytes)?["header"];
-        let cluster = number(&header["cluster_id"]);
-        self.shared.lock().events.push(ClientEvent::Written {
-            cluster,
-            key,
-            revision: number(&header["revision"]),
-            sent_at,
-        });
+        let header = connection.put(&format!("{KEYS}{key}"), &"v".repeat(value_bytes))?;
+        let cluster = header.cluster_id;
+        self.shared.lock().events.push(ClientEvent::Written { cluster, key, revision: header.revision, sent_at });
         Some(cluster)
     }
 
-    fn keep_lease(&self, gateway: Gateway, cluster: u64) -> Option<ClientEvent> {
+    fn keep_lease(&self, connection: &Connection, cluster: u64) -> Option<ClientEvent> {
         let sent_at = self.began.elapsed();
         let held = self.shared.lock().leases.get(&cluster).copied();
         let Some(lease) = held else {
-            let granted = gateway.call("lease/grant", json!({"TTL": LEASE_TTL.as_secs()}))?;
-            let cluster = number(&granted["header"]["cluster_id"]);
-            let lease = number(&granted["ID"]);
+            let request = LeaseGrantRequest { ttl: LEASE_TTL.as_secs().cast_signed(), id: 0 };
+            let granted = connection.call(&methods::LEASE_GRANT, request)?;
+            let (cluster, lease) = (granted.header?.cluster_id, granted.id);
             self.shared.lock().leases.insert(cluster, lease);
             return Some(ClientEvent::Renewed { cluster, lease, sent_at });
         };
-        let renewal = &gateway.call("lease/keepalive", json!({"ID": lease.to_string()}))?["result"];
-        // The response is an error, or the machine has another cluster by now.
-        if number::<u64>(&renewal["header"]["cluster_id"]) != cluster {
+        let renewal = connection.renew(lease)?;
+        // The machine may have another cluster by now.
+        if renewal.header?.cluster_id != cluster {
             return None;
         }
-        if number::<i64>(&renewal["TTL"]) > 0 {
+        if renewal.ttl > 0 {
             return Some(ClientEvent::Renewed { cluster, lease, sent_at });
         }
         self.shared.lock().leases.remove(&cluster);

@@ -16,13 +16,18 @@ pub fn autopilot() -> [String; 4] {
 }
 
 /// Each flag with the values that the server accepts in a usual command line.
-pub fn choices() -> Result<Vec<(String, Vec<String>)>, BoxError> {
+pub fn choices(has_users: bool) -> Result<Vec<(String, Vec<String>)>, BoxError> {
     let mut usual = autopilot().to_vec();
     usual.push("--join=http://127.0.0.1:2379".to_owned());
     let mut choices = Vec::new();
     for row in FLAGS.iter().filter(|row| row.status != Status::Hidden) {
         let mut values = flag_values(row.name, type_of(row)?)?;
         values.retain(|value| is_accepted(&[&usual[..], &[format!("--{}={value}", row.name)]].concat()));
+        if has_users && row.name == "bcrypt-cost" {
+            // Each step doubles the time of a login. Twice the default takes a minute.
+            let default: u32 = row.default.parse()?;
+            values.retain(|value| value.parse().is_ok_and(|cost: u32| cost < default));
+        }
         if !values.is_empty() {
             choices.push((row.name.to_owned(), values));
         }
@@ -30,8 +35,10 @@ pub fn choices() -> Result<Vec<(String, Vec<String>)>, BoxError> {
     Ok(choices)
 }
 
-/// Appends the flags, except those that contradict the arguments before them.
+/// Appends the flags in place of arguments with their names, except those that contradict the arguments before them.
 pub fn append(arguments: &mut Vec<String>, flags: &Flags) {
+    arguments.retain(|argument| flags.keys().all(|name| !argument.starts_with(&format!("--{name}="))));
+    assert!(flags.is_empty() || is_accepted(arguments), "no flag can vary beside {arguments:?}");
     for (name, value) in flags {
         arguments.push(format!("--{name}={value}"));
         if !is_accepted(arguments) {
@@ -73,7 +80,7 @@ mod tests {
 
     #[test]
     fn every_flag_varies_or_is_excluded() {
-        let choices = choices().unwrap();
+        let choices = choices(false).unwrap();
         let values_of =
             |wanted: &str| choices.iter().find(|(name, _)| name == wanted).map(|(_, values)| values.join(" "));
         assert_eq!(values_of("max-learners").as_deref(), Some("2 3"));

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use operator::parse_actions;
 use serde_json::{Value, json};
 
-use crate::backend::Processes;
+use crate::backend::{AUTH_ENABLED, Processes};
 use crate::campaign::Script;
-use crate::options::{Generator, Options, Programs};
+use crate::options::{Generator, Options};
 use crate::{BoxError, can_stop, procedures};
 
 pub type Counts = BTreeMap<String, u64>;
@@ -40,14 +40,14 @@ impl Run {
         Ok(Run { folder })
     }
 
-    pub fn perform<A: Script>(&self, programs: &Programs, actions: &[A]) -> Result<Verdict, BoxError> {
+    pub fn perform<A: Script>(&self, options: &Options, actions: &[A]) -> Result<Verdict, BoxError> {
         fs::write(self.folder.join("actions.txt"), A::format(actions))?;
         // The kernel ends all processes of the namespace with its first one, and that one with this program.
         let output = Command::new("setpriv")
             .args(["--pdeathsig=KILL", "unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"])
             .arg(std::env::current_exe()?)
-            .args(programs.arguments())
-            .args(A::OPTIONS)
+            .args(options.programs.arguments())
+            .args(options.for_replay(A::OPTIONS))
             .arg("--inside")
             .arg(&self.folder)
             .stdin(Stdio::null())
@@ -91,14 +91,16 @@ pub fn run_inside(options: &Options, folder: &Path) -> Result<(), BoxError> {
         Generator::Procedures => procedures::judge,
         Generator::CanStop => can_stop::judge,
     };
-    let Verdict { failure, counts, trace, actions_begun } = judge(&options.programs, folder, &text)?;
+    let Verdict { failure, counts, trace, actions_begun } = judge(options, folder, &text)?;
     let result = json!({"failure": failure, "counts": counts, "actions_begun": actions_begun});
     fs::write(folder.join("trace.txt"), trace + "\n")?;
     Ok(fs::write(folder.join("result.json"), result.to_string())?)
 }
 
-fn judge_actions(programs: &Programs, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
-    let report = operator::run(&mut Processes::new(programs.clone(), folder)?, &parse_actions(text)?);
+fn judge_actions(options: &Options, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
+    let mut processes = Processes::new(options, folder)?;
+    let mut report = operator::run(&mut processes, &parse_actions(text)?);
+    report.counts.extend(processes.has_enabled_auth().then_some((AUTH_ENABLED, 1)));
     Ok(Verdict {
         failure: report.failure.map(|failure| (failure.check.to_owned(), failure.detail)),
         counts: report.counts.into_iter().map(|(event, count)| (event.to_owned(), count)).collect(),

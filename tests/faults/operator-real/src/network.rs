@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use operator::{Loss, MACHINES_MAX, Machine, Machines, Network};
+use operator::{Loss, MACHINES_MAX, Machine, Network};
 use testkit::cluster::{Address, Member};
 use testkit::faults::firewall;
 
@@ -41,18 +41,14 @@ pub fn host_name(machine: Machine) -> String {
     format!("m{machine}.cluster.test")
 }
 
-pub fn url(machine: Machine, port: u16) -> String {
-    format!("http://{}:{port}", host_name(machine))
-}
-
-/// The value of `--initial-cluster` that lists these machines, whether they have a server or not.
-pub fn initial_cluster(machines: &Machines) -> String {
-    Vec::from_iter(machines.iter().map(|machine| format!("m{machine}={}", url(*machine, PEER_PORT)))).join(",")
-}
-
-/// The reverse of [`url`].
+/// The machine whose host name is in a URL.
 pub fn machine_in(url: &str) -> Option<Machine> {
-    url.strip_prefix("http://m")?.split('.').next()?.parse().ok()
+    url.split_once("://m")?.1.split('.').next()?.parse().ok()
+}
+
+/// A machine uses one of them.
+pub fn addresses(machine: Machine) -> [IpAddr; 2] {
+    [ipv4(machine).into(), ipv6(machine).into()]
 }
 
 /// The group ID of a machine's server, by which the firewall knows its connections.
@@ -176,7 +172,7 @@ impl Loopback {
         let mut rules = Vec::new();
         for &Direction { from, to, only_large } in directions {
             let size = if only_large { "large" } else { "" };
-            for address in [IpAddr::V4(ipv4(to)), IpAddr::V6(ipv6(to))] {
+            for address in addresses(to) {
                 rules.push(format!("opened-by={} opened-to={address} {size}", group(from)));
             }
         }

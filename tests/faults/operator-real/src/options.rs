@@ -14,6 +14,7 @@ pub struct Options {
     pub mode: Mode,
     pub generator: Generator,
     pub programs: Programs,
+    pub is_production: bool,
     pub first_seed: u64,
     pub extent: Extent,
     pub jobs: usize,
@@ -115,6 +116,10 @@ fn command() -> Command {
                 .help("Stops and kills members where can-stop and doctor allow it, beside other faults; needs cc")
                 .action(ArgAction::SetTrue)
                 .conflicts_with_all(["upgrade", "procedures"]),
+            Arg::new("production")
+                .long("production")
+                .help("The members have the settings of `etcdutl init`: TLS, users, autopilot and archive")
+                .action(ArgAction::SetTrue),
             option("inside", "DIR", "").hide(true),
         ])
 }
@@ -143,11 +148,17 @@ impl Options {
             mode,
             generator,
             programs: programs(&matches)?,
+            is_production: matches.get_flag("production"),
             first_seed: number("from")?,
             extent,
             jobs: matches.get_one::<NonZeroUsize>("jobs").ok_or("a default is missing")?.get(),
             shrink_for: Duration::from_secs(60 * number("shrink-minutes")?),
         })
+    }
+
+    /// The options that a list of actions needs to run in the same way again. `own` are those of its generator.
+    pub fn for_replay(&self, own: &[&'static str]) -> Vec<&'static str> {
+        own.iter().copied().chain(self.is_production.then_some("--production")).collect()
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Action {
     Flags(Machine, Flags),
     /// Sets `--cluster-size` for all machines, from their next start on.
     ClusterSize(usize),
+    /// Gives all machines a new, empty archive, from their next start on.
+    MoveArchive,
     /// Installs the current release, from the next start on.
     Upgrade(Machine),
     /// Installs the last release again, from the next start on.

@@ -39,6 +39,9 @@ pub trait Backend {
 
     fn set_network(&mut self, network: &Network);
 
+    /// Servers that start from now on get a new, empty archive. This belongs to [`crate::Abilities::has_archive`].
+    fn move_archive(&mut self) {}
+
     /// Runs a command against the member on `via`, and returns when it has ended or timed out.
     fn command(&mut self, via: Machine, command: &Command) -> Outcome;
 

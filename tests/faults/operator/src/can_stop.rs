@@ -13,8 +13,8 @@ use crate::text::{list, machine, machines, number, value, word};
 pub enum Step {
     /// The cluster has the machines from 1 to this one. Without this step it has three.
     Members(Machine),
-    /// The cluster has TLS on both ports, and users.
-    Secure,
+    /// The commands log in with root's password. For that, the cluster has the production configuration in any case.
+    Login,
     Lead(Machine),
     Break(LinkFault, Machine, Machine),
     /// This machine's disk has no free space any more.
@@ -46,13 +46,13 @@ pub enum LinkFault {
 const LINK_FAULTS: [(LinkFault, &str); 3] =
     [(LinkFault::Cut, "cut"), (LinkFault::OneWay, "one-way"), (LinkFault::Large, "large")];
 
-/// Every third seed is secure, and every fourth one is a rolling restart.
+/// Every third seed logs in, and every fourth one is a rolling restart.
 pub fn generate(seed: u64) -> Vec<Step> {
     let mut rng = Rng(seed);
     let size: Machine = rng.pick(&[3, 3, 3, 3, 4, 5, 5]);
     let all: Machines = (1..=size).collect();
     let mut steps = vec![Step::Members(size)];
-    steps.extend(seed.is_multiple_of(3).then_some(Step::Secure));
+    steps.extend(seed.is_multiple_of(3).then_some(Step::Login));
     if seed.is_multiple_of(4) {
         steps.push(Step::Roll);
         return steps;
@@ -94,7 +94,7 @@ impl fmt::Display for Step {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Step::Members(size) => write!(out, "members {size}"),
-            Step::Secure => write!(out, "secure"),
+            Step::Login => write!(out, "login"),
             Step::Lead(one) => write!(out, "lead {one}"),
             Step::Break(fault, one, other) => write!(out, "break {} {one} {other}", word(&LINK_FAULTS, fault)),
             Step::Fill(one) => write!(out, "fill {one}"),
@@ -111,7 +111,7 @@ impl fmt::Display for Step {
 fn parse_step(text: &str) -> Result<Step, String> {
     Ok(match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["members", size] => Step::Members(machine(size)?),
-        ["secure"] => Step::Secure,
+        ["login"] => Step::Login,
         ["lead", one] => Step::Lead(machine(one)?),
         ["break", fault, one, other] => Step::Break(value(&LINK_FAULTS, fault)?, machine(one)?, machine(other)?),
         ["fill", one] => Step::Fill(machine(one)?),

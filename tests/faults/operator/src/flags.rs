@@ -15,10 +15,11 @@ pub enum FlagType<'a> {
 }
 
 /// The flags that never vary, by the reason. A `*` at either end of a pattern stands for any text.
-const EXCLUDED: [(&str, &[&str]); 7] = [
+const EXCLUDED: [(&str, &[&str]); 8] = [
     ("it names addresses or files", &["*-urls", "*-file", "*-dir", "audit-*", "cors", "host-whitelist"]),
     ("actions set it", &["name", "join*", "cluster-size", "initial-cluster*", "force-new-cluster", "compat-version"]),
-    ("the checks rely on it", &["autopilot", "autopilot-*", "permanent-learners", "enable-grpc-gateway", "*log*"]),
+    ("the checks rely on it", &["autopilot", "autopilot-*", "permanent-learners", "*log*"]),
+    ("no client of the test would notice it", &["enable-grpc-gateway"]),
     ("it needs certificates or users", &["*tls*", "*cert*", "cipher-suites", "enable-auth", "auth-token"]),
     ("it needs another server", &["discovery*", "proxy*", "archive-*", "*tracing*"]),
     ("it needs a listener or services", &["console-*", "dns-*", "export-*", "service-*"]),

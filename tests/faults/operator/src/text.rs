@@ -45,6 +45,7 @@ impl fmt::Display for Action {
                 flags.iter().try_for_each(|(name, value)| write!(out, " {name}={value}"))
             }
             Action::ClusterSize(size) => write!(out, "cluster-size {size}"),
+            Action::MoveArchive => out.write_str("move-archive"),
             Action::Upgrade(machine) => write!(out, "upgrade {machine}"),
             Action::Downgrade(machine) => write!(out, "downgrade {machine}"),
             Action::Rename(machine, host) => write!(out, "rename {machine} {host}"),
@@ -88,6 +89,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         }
         ["flags", one, ref pairs @ ..] => Action::Flags(machine(one)?, flags(pairs)?),
         ["cluster-size", size] => Action::ClusterSize(number(size)?),
+        ["move-archive"] => Action::MoveArchive,
         ["upgrade", one] => Action::Upgrade(machine(one)?),
         ["downgrade", one] => Action::Downgrade(machine(one)?),
         ["rename", one, host] => Action::Rename(machine(one)?, machine(host)?),

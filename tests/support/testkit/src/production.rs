@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -39,7 +40,7 @@ pub struct Production {
     known_flags: Mutex<BTreeMap<PathBuf, BTreeSet<String>>>,
 }
 
-/// The files with which a client connects as the user root.
+/// The files with which a client connects.
 #[derive(Clone, Debug)]
 pub struct ClientFiles {
     pub ca: PathBuf,
@@ -48,9 +49,15 @@ pub struct ClientFiles {
 }
 
 impl Production {
-    /// Runs Quorate's `etcdutl init` for machines with these IP addresses. Members at the same address share their certificates.
+    /// Runs Quorate's `etcdutl init` for machines with these IP addresses or host names. Members on the same machine share their
+    /// certificates.
     pub fn init(etcdutl: &Path, hosts: &[&str]) -> Result<Production, String> {
-        let folder = TempDir::new(CLUSTER_NAME);
+        Production::init_in(&std::env::temp_dir(), etcdutl, hosts)
+    }
+
+    /// Like [`Production::init`], with the files in this directory.
+    pub fn init_in(parent: &Path, etcdutl: &Path, hosts: &[&str]) -> Result<Production, String> {
+        let folder = TempDir::new_in(parent, CLUSTER_NAME);
         let archive = folder.path().join("archive");
         fs::create_dir(&archive).map_err(|error| format!("{}: {error}", archive.display()))?;
         let mut command = Command::new(etcdutl);
@@ -58,6 +65,27 @@ impl Production {
         // The command would otherwise add the cluster to the contexts of whoever runs the test.
         output(command.env("XDG_CONFIG_HOME", folder.path()))?;
         Ok(Production { folder, known_flags: Mutex::default() })
+    }
+
+    /// Lets clients reach each member by these IP addresses or host names too. As an operator would, this adds them to the
+    /// advertised URLs in the settings, and renews the certificates.
+    pub fn add_client_hosts(&self, etcdutl: &Path, hosts: &[String]) -> Result<(), String> {
+        let url = |host: &String| match host.parse::<Ipv6Addr>() {
+            Ok(address) => format!("https://[{address}]:2379,"),
+            Err(_) => format!("https://{host}:2379,"),
+        };
+        let setting = "advertise-client-urls: \"";
+        let extended = format!("{setting}{}", String::from_iter(hosts.iter().map(url)));
+        for directory in fs::read_dir(self.directory().join("members")).map_err(|error| error.to_string())? {
+            let file = directory.map_err(|error| error.to_string())?.path().join("etcd.yml");
+            let settings = read(&file)?;
+            if !settings.contains(setting) {
+                return Err(format!("{} lacks {setting}", file.display()));
+            }
+            let written = fs::write(&file, settings.replace(setting, &extended));
+            written.map_err(|error| format!("{}: {error}", file.display()))?;
+        }
+        output(Command::new(etcdutl).args(["cluster", "renew"]).arg(self.directory())).map(drop)
     }
 
     /// Configures the members before their first start, when their addresses are final. The test's own flags take precedence.
@@ -90,8 +118,22 @@ impl Production {
         Ok(())
     }
 
+    /// The flag that gives a member the archive with this name, in place of the cluster's own.
+    pub fn other_archive(&self, name: &str) -> Result<String, String> {
+        let archive = self.folder.path().join(format!("archive-{name}"));
+        fs::create_dir_all(&archive).map_err(|error| format!("{}: {error}", archive.display()))?;
+        Ok(format!("--archive-to={}", archive.display()))
+    }
+
+    /// Those of the user root.
     pub fn client_files(&self) -> ClientFiles {
         let [ca, cert, key] = ["ca.pem", "client.pem", "client-key.pem"].map(|name| self.operator().join(name));
+        ClientFiles { ca, cert, key }
+    }
+
+    /// Those with which the member on this machine connects to peer ports.
+    pub fn peer_files(&self, host: &str) -> ClientFiles {
+        let [ca, cert, key] = ["peer-ca.pem", "peer.pem", "peer-key.pem"].map(|name| self.member(host).join(name));
         ClientFiles { ca, cert, key }
     }
 
@@ -110,23 +152,42 @@ impl Production {
         Ok(known_flags[binary].contains(flag))
     }
 
-    fn operator(&self) -> PathBuf {
-        self.folder.path().join(CLUSTER_NAME).join("operator")
-    }
-
-    fn add_settings(&self, member: &mut Member) -> Result<(), String> {
+    /// Configures one member, but leaves it to the test how that finds its cluster. The test's own flags take precedence.
+    pub fn add_settings(&self, member: &mut Member) -> Result<(), String> {
         member.listen = member.listen.clone().with_scheme(Scheme::Https);
         member.advertised = member.advertised.clone().with_scheme(Scheme::Https);
-        let directory = self.folder.path().join(CLUSTER_NAME).join("members").join(&member.advertised.host);
+        let directory = self.member(&member.advertised.host);
         let is_quorate = self.knows(&member.binary, "--autopilot")?;
         for (flag, value) in flags(&directory)? {
             let is_given = member.flags.iter().any(|word| word.split('=').next() == Some(flag.as_str()));
             // Quorate gets all flags. So it refuses to start if a setting was translated wrongly, instead of running without it.
-            if !is_given && (is_quorate || self.knows(&member.binary, &flag)?) {
-                member.flags.push(format!("{flag}={value}"));
-            }
+            let known = if is_quorate { Some(flag) } else { self.name_in_etcd(&member.binary, flag)? };
+            member.flags.extend(known.filter(|_| !is_given).map(|flag| format!("{flag}={value}")));
         }
         Ok(())
+    }
+
+    /// Older releases of etcd have some flags only as experimental ones.
+    fn name_in_etcd(&self, binary: &Path, flag: String) -> Result<Option<String>, String> {
+        let experimental = flag.replacen("--", "--experimental-", 1);
+        for name in [flag, experimental] {
+            if self.knows(binary, &name)? {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+
+    fn directory(&self) -> PathBuf {
+        self.folder.path().join(CLUSTER_NAME)
+    }
+
+    fn operator(&self) -> PathBuf {
+        self.directory().join("operator")
+    }
+
+    fn member(&self, host: &str) -> PathBuf {
+        self.directory().join("members").join(host)
     }
 }
 

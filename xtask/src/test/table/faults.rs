@@ -64,7 +64,7 @@ pub fn faults() -> Vec<Suite> {
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
             .short(Shared, "{checked}/e2e crash --ours {checked} --cycles 10")
-            .full(Shared, "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
+            .full(Shared, "{checked}/e2e crash --ours {checked} --cycles 60 --production --seed $(seeds 1)"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint")
             .short(Shared, "{checked}/e2e failpoints --ours {checked}"),
         suite("robustness", "etcd's own robustness tests find no violation")
@@ -110,21 +110,23 @@ pub fn faults() -> Vec<Suite> {
             .full(
                 Shared,
                 "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) \\
-                 --minutes 45 --jobs 4",
+                 --minutes 45 --jobs 4 --production",
             ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(Shared, "{checked}/operator-real --procedures --ours {checked} {3.7} --seeds 16 --jobs 6")
             .full(
                 Shared,
-                "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 --jobs 6",
+                "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 \\
+                 --jobs 6 --production",
             ),
         suite("operator-can-stop", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
             .short(Shared, "{checked}/operator-real --can-stop --ours {checked} {3.7} --from 9 --seeds 3")
             .full(
                 Shared,
-                "{checked}/operator-real --can-stop --ours {checked} {3.7} --from $(seeds 1) --minutes 45 --jobs 8",
+                "{checked}/operator-real --can-stop --ours {checked} {3.7} --from $(seeds 1) --minutes 45 \\
+                 --jobs 8 --production",
             ),
         suite(
             "operator-upgrade",
@@ -133,7 +135,7 @@ pub fn faults() -> Vec<Suite> {
         .needs(&[Root, Program("nft"), Program("setpriv")])
         .full(
             Shared,
-            "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} \"$@\"; }
+            "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} --production \"$@\"; }
                  operator --upgrade
                  actions='cluster-size 3; dns 1,2,3; bootstrap previous 1,2,3'
                  for machine in 1 2 3; do actions+=\"; settle; impair large $machine; wait 25000; partition none\"; done

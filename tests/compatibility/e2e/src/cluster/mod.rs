@@ -2,6 +2,7 @@
 //! The suites `cluster-faults`, `mixed`, `mixed-random`, `transfer` and `hostile-peer` use these modules.
 
 pub mod client;
+pub mod configuration;
 pub mod connected;
 pub mod failpoints;
 pub mod faults;

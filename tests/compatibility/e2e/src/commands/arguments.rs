@@ -44,6 +44,11 @@ pub fn switch(name: &'static str, help: &'static str) -> Arg {
     Arg::new(name).long(name).help(help).action(ArgAction::SetTrue)
 }
 
+/// `--production`.
+pub fn production() -> Arg {
+    switch("production", "The members have the settings of `etcdutl init`: TLS, users, autopilot and archive")
+}
+
 /// `--seed N`.
 pub fn seed() -> Arg {
     option("seed", "N", "Decides the random choices").default_value("1")

@@ -1,9 +1,10 @@
 //! See [`e2e::cluster::faults`].
 
-use super::arguments::{Arguments, count, list, option, seed, suite, switch};
+use super::arguments::{Arguments, count, list, option, production, seed, suite, switch};
 use e2e::BoxError;
 use e2e::cluster::bounded;
-use e2e::cluster::faults::isolated::{ClusterOptions, DiskKind, Program};
+use e2e::cluster::configuration::Program;
+use e2e::cluster::faults::isolated::{ClusterOptions, DiskKind};
 use e2e::cluster::faults::phase::{self, Phase};
 use e2e::cluster::faults::{DISKS, Fault, NETWORK, sizes};
 use std::time::{Duration, Instant};
@@ -36,7 +37,7 @@ pub fn command() -> clap::Command {
                 .value_parser(["strict", "journal", "lying"])
                 .default_value("strict"),
             switch("no-progress-requests", "Watchers do not ask for progress notifications"),
-            switch("production", "The members have the settings of `etcdutl init`: TLS, users, autopilot and archive"),
+            production(),
             seed(),
         ])
         .after_help(PHASES)

@@ -3,14 +3,14 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use operator::{Advice, Command, Machine, Machines, Program, Tool};
 use serde_json::Value;
 
 use super::{LOOK_TIMEOUT, Processes, READ_TIMEOUT};
-use crate::network::{CLIENT_PORT, STAGING, url};
+use crate::network::{CLIENT_PORT, STAGING, host_name};
 use crate::server::Server;
 use crate::tools::{poll, wait_for};
 use crate::{BoxError, flags};
@@ -27,7 +27,7 @@ impl Processes {
             Command::Pause => self.etcdctl(via, &["autopilot", "pause"]),
             Command::Resume => self.etcdctl(via, &["autopilot", "resume"]),
             Command::Remove(host) => {
-                let members = self.gateway(via, READ_TIMEOUT).members().into_iter().flatten();
+                let members = self.connect(via, READ_TIMEOUT).members().into_iter().flatten();
                 match members.filter(|(_, member)| member.host == *host).map(|(id, _)| id).next() {
                     Some(id) => self.etcdctl(via, &["member", "remove", &format!("{id:x}")]),
                     None => Ok(false),
@@ -112,6 +112,7 @@ impl Processes {
         shell
             .args(["-f", "-c", &format!("exec {line}")])
             .env_clear()
+            .envs(self.configuration.variables())
             .env("PATH", self.programs.path(Program::Current, ""));
         shell.current_dir(&self.files).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok(shell)
@@ -120,11 +121,14 @@ impl Processes {
     /// Starts the staging cluster for as long as the result lives, and pauses or resumes its autopilot.
     fn start_staging(&self, pause_command: &str) -> Result<Server, BoxError> {
         let member = self.new_member(STAGING, STAGING, Program::Current).with(flags::autopilot());
-        let join = format!("--join={}", url(STAGING, CLIENT_PORT));
-        let mut server = Server::from(member.with([&join, "--cluster-size=1", "--initial-cluster-token=staging"]));
+        let join = format!("--join={}", self.configuration.url(&host_name(STAGING), CLIENT_PORT));
+        let mut member = member.with([&join, "--cluster-size=1", "--initial-cluster-token=staging"]);
+        member.flags.extend(self.configuration.archive_flag("staging")?);
+        self.configuration.apply(&mut member)?;
+        let mut server = Server::from(member);
         server.start()?;
-        let gateway = self.gateway(STAGING, READ_TIMEOUT);
-        if !poll(STAGING_MAX, || gateway.state().is_some_and(|state| state.is_ready && state.size == Some(1))) {
+        let connection = self.connect(STAGING, READ_TIMEOUT);
+        if !poll(STAGING_MAX, || connection.state().is_some_and(|state| state.is_ready && state.size == Some(1))) {
             return Err("the staging cluster does not start".into());
         }
         self.insist(&["put", "staging/key", "value"])?;
@@ -136,8 +140,10 @@ impl Processes {
     fn mirror(&mut self, program: Program, to: Machine) -> Result<bool, BoxError> {
         let last_key = self.next_serial().to_string();
         self.insist(&["put", &format!("~last/{last_key}"), "value"])?;
-        let destination = self.gateway(to, LOOK_TIMEOUT);
-        let mut mirror = self.spawn(program, STAGING, &["make-mirror", &destination.address.to_string()])?;
+        let address = self.loopback.address(to, CLIENT_PORT).to_string();
+        let mut mirror = self.prepare(program, STAGING, &["make-mirror", &address])?;
+        let mut mirror = mirror.args(self.configuration.mirror_flags()).spawn()?;
+        let destination = self.connect(to, LOOK_TIMEOUT);
         let has_arrived = || destination.read_folder("~last/").is_some_and(|keys| keys.contains_key(&last_key));
         poll(COMMAND_MAX, || has_arrived() || !matches!(mirror.try_wait(), Ok(None)));
         wait_for(&mut mirror, Duration::ZERO)?;
@@ -151,11 +157,7 @@ impl Processes {
     }
 
     fn etcdctl(&self, via: Machine, words: &[&str]) -> Result<bool, BoxError> {
-        Ok(wait_for(&mut self.spawn(Program::Current, via, words)?, COMMAND_MAX)?.success())
-    }
-
-    fn spawn(&self, program: Program, via: Machine, words: &[&str]) -> Result<Child, BoxError> {
-        Ok(self.prepare(program, via, words)?.spawn()?)
+        Ok(wait_for(&mut self.prepare(Program::Current, via, words)?.spawn()?, COMMAND_MAX)?.success())
     }
 
     fn prepare(&self, program: Program, via: Machine, words: &[&str]) -> Result<std::process::Command, BoxError> {
@@ -163,7 +165,8 @@ impl Processes {
         writeln!(log, "==== {:.1?} at machine {via}: {}", self.began.elapsed(), words.join(" "))?;
         let mut command = std::process::Command::new(self.programs.path(program, "etcdctl"));
         command.arg(format!("--endpoints={}", self.loopback.address(via, CLIENT_PORT))).args(words);
-        command.env_clear().current_dir(&self.files).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.env_clear().envs(self.configuration.variables());
+        command.current_dir(&self.files).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok(command)
     }
 }

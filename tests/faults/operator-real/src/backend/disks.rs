@@ -9,7 +9,6 @@ use operator::{DiskChange, Machine, Machines, Program, Source};
 
 use super::Processes;
 use crate::BoxError;
-use crate::network::{PEER_PORT, initial_cluster, url};
 use crate::tools::succeed;
 
 impl Processes {
@@ -45,8 +44,8 @@ impl Processes {
             // Like the restore of the simulation.
             restore.arg("--bump-revision=0");
             restore.arg(format!("--name=m{machine}")).arg(&token);
-            restore.arg(format!("--initial-cluster={}", initial_cluster(machines)));
-            succeed(restore.arg(format!("--initial-advertise-peer-urls={}", url(*machine, PEER_PORT))))?;
+            restore.arg(format!("--initial-cluster={}", self.configuration.initial_cluster(machines)));
+            succeed(restore.arg(format!("--initial-advertise-peer-urls={}", self.configuration.peer_url(*machine))))?;
         }
         Ok(())
     }

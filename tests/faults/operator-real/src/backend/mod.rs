@@ -18,14 +18,17 @@ use operator::{
 use testkit::cluster::{AsMember, Member};
 
 use crate::clients::{self, Clients};
-use crate::gateway::Gateway;
-use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback, initial_cluster};
-use crate::options::Programs;
+use crate::configuration::Configuration;
+use crate::connection::Connection;
+use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback};
+use crate::options::{Options, Programs};
 use crate::overload::Overload;
 use crate::server::Server;
 use crate::tools::succeed;
 use crate::{BoxError, flags};
 
+/// The event that a cluster of etcd has got its users.
+pub const AUTH_ENABLED: &str = "authentication enabled at etcd";
 /// A member that takes longer to answer counts as waiting.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(1500);
 /// For reads whose failure would count against the member.
@@ -44,6 +47,12 @@ pub struct Processes {
     loopback: Loopback,
     clients: Clients,
     servers: BTreeMap<Machine, Server>,
+    /// It is dropped after the servers, which use its files.
+    configuration: Configuration,
+    /// The flag for the archive, if the operator has moved that.
+    archive_flag: Option<String>,
+    /// Whether the test has done so for the first cluster.
+    has_enabled_auth: bool,
     /// The members of etcd that have founded the first cluster.
     bootstrapped: Machines,
     /// Members of Quorate must keep to the version of etcd 3.5 once that has run.
@@ -53,33 +62,41 @@ pub struct Processes {
 }
 
 impl Processes {
-    pub fn new(programs: Programs, folder: &Path) -> Result<Processes, BoxError> {
+    pub fn new(options: &Options, folder: &Path) -> Result<Processes, BoxError> {
         let files = folder.join("files");
         fs::create_dir(&files)?;
         succeed(std::process::Command::new("mount").args(["-t", "tmpfs", "-o", "size=3g", "tmpfs"]).arg(&files))?;
         let loopback = Loopback::new(&files)?;
+        let configuration = Configuration::new(options, &files)?;
         let began = Instant::now();
         Ok(Processes {
-            programs,
+            programs: options.programs.clone(),
             logs: folder.to_owned(),
             files,
             began,
             overload: Overload::new()?,
             loopback,
-            clients: Clients::start(began),
+            clients: Clients::start(began, configuration.connectors()),
             servers: BTreeMap::new(),
+            configuration,
+            archive_flag: None,
+            has_enabled_auth: false,
             bootstrapped: Machines::new(),
             has_etcd_35: false,
             serial: 0,
         })
     }
 
+    pub fn has_enabled_auth(&self) -> bool {
+        self.has_enabled_auth
+    }
+
     fn data_dir(&self, machine: Machine) -> PathBuf {
         self.files.join(format!("m{machine}"))
     }
 
-    fn gateway(&self, machine: Machine, timeout: Duration) -> Gateway {
-        Gateway { address: self.loopback.address(machine, CLIENT_PORT), timeout }
+    fn connect(&self, machine: Machine, timeout: Duration) -> Connection {
+        self.configuration.connect(self.loopback.address(machine, CLIENT_PORT), timeout)
     }
 
     fn next_serial(&mut self) -> u64 {
@@ -93,33 +110,47 @@ impl Processes {
         self.loopback.member(machine, host, self.programs.path(program, "etcd"), self.data_dir(machine), log)
     }
 
-    fn member_with(&self, machine: Machine, setup: &Setup) -> Member {
+    fn member_with(&self, machine: Machine, setup: &Setup) -> Result<Member, BoxError> {
         let mut member = self.new_member(machine, setup.host, setup.program);
         let is_etcd = setup.program.is_etcd();
         match setup.mode {
             StartMode::ForceNewCluster => member.flags.push("--force-new-cluster".to_owned()),
             StartMode::Join { cluster_size } if !is_etcd => {
-                member.flags.push(format!("--join=http://{CLUSTER_NAME}:{CLIENT_PORT}"));
+                member.flags.push(format!("--join={}", self.configuration.url(CLUSTER_NAME, CLIENT_PORT)));
                 member.flags.push(format!("--cluster-size={cluster_size}"));
             }
             // A restart needs it too, since etcd may have been killed before it had written anything.
             StartMode::Join { .. } | StartMode::Bootstrap(_) => {
-                member.initial_cluster = Some(initial_cluster(&self.bootstrapped));
+                member.initial_cluster = Some(self.configuration.initial_cluster(&self.bootstrapped));
             }
         }
         if !is_etcd {
             member.flags.extend(flags::autopilot());
             member.flags.extend(self.has_etcd_35.then(|| "--compat-version=3.5".to_owned()));
+            member.flags.extend(self.archive_flag.clone());
         }
+        self.configuration.apply(&mut member)?;
         // With all arguments as flags, the check for contradictions sees the whole command line.
         member.flags = member.arguments();
         flags::append(&mut member.flags, &setup.flags);
-        member
+        Ok(member)
+    }
+
+    /// etcd has no flag for this. So the test does it at the first founder that is ready, until it has succeeded once.
+    fn enable_auth_at_etcd(&mut self, observations: &BTreeMap<Machine, Observation>) -> Result<(), BoxError> {
+        let is_ready = |machine: &&Machine| matches!(observations.get(*machine), Some(Observation::Member(state)) if state.is_ready);
+        if !self.has_enabled_auth
+            && let Some(founder) = self.bootstrapped.iter().find(is_ready)
+            && let Some(password) = self.configuration.root_password()?
+        {
+            self.has_enabled_auth = self.connect(*founder, LOOK_TIMEOUT).enable_auth(&password);
+        }
+        Ok(())
     }
 }
 
-fn look_at(server: &mut Server, gateway: Gateway) -> Result<Observation, BoxError> {
-    let state = if server.member().is_paused() { None } else { gateway.state() };
+fn look_at(server: &mut Server, connection: &Connection) -> Result<Observation, BoxError> {
+    let state = if server.member().is_paused() { None } else { connection.state() };
     if state.as_ref().is_some_and(|state| state.is_ready) {
         server.note_ready()?;
     }
@@ -145,7 +176,7 @@ impl Backend for Processes {
         }
         self.has_etcd_35 |= setup.program == Program::Etcd35;
         self.loopback.set_host(machine, setup.host).expect("the hosts files are written");
-        let mut server = Server::from(self.member_with(machine, setup));
+        let mut server = Server::from(self.member_with(machine, setup).expect("the settings can be read"));
         server.start().expect("the server starts");
         self.servers.insert(machine, server);
         self.clients.add(machine, self.loopback.address(machine, CLIENT_PORT));
@@ -167,6 +198,11 @@ impl Backend for Processes {
         self.loopback.set(network).expect("the network is changed");
     }
 
+    fn move_archive(&mut self) {
+        let name = self.next_serial().to_string();
+        self.archive_flag = self.configuration.archive_flag(&name).expect("the directory is created");
+    }
+
     fn command(&mut self, via: Machine, command: &Command) -> Outcome {
         let has_succeeded = self.run_command(via, command).expect("the command runs");
         if has_succeeded { Outcome::Done } else { Outcome::Unknown }
@@ -176,14 +212,16 @@ impl Backend for Processes {
         self.overload.sample().expect("the load can be read");
         self.clients.hold_back(QUIET);
         std::thread::sleep(WRITE_DURATION);
-        let gateways: Vec<Gateway> = self.servers.keys().map(|machine| self.gateway(*machine, LOOK_TIMEOUT)).collect();
-        std::thread::scope(|scope| {
+        let connections = Vec::from_iter(self.servers.keys().map(|machine| self.connect(*machine, LOOK_TIMEOUT)));
+        let observations = std::thread::scope(|scope| {
             let mut looks = Vec::new();
-            for ((machine, server), gateway) in self.servers.iter_mut().zip(gateways) {
-                looks.push((*machine, scope.spawn(move || look_at(server, gateway).expect("the log can be read"))));
+            for ((machine, server), connection) in self.servers.iter_mut().zip(connections) {
+                looks.push((*machine, scope.spawn(move || look_at(server, &connection).expect("the log can be read"))));
             }
             looks.into_iter().map(|(machine, look)| (machine, look.join().expect("no look panics"))).collect()
-        })
+        });
+        self.enable_auth_at_etcd(&observations).expect("the password can be read");
+        observations
     }
 
     fn take_client_events(&mut self) -> Vec<ClientEvent> {
@@ -191,16 +229,13 @@ impl Backend for Processes {
     }
 
     fn read_keys(&mut self, via: Machine) -> Option<BTreeSet<u64>> {
-        clients::read_keys(self.gateway(via, READ_TIMEOUT))
+        clients::read_keys(&self.connect(via, READ_TIMEOUT))
     }
 
     fn messages(&mut self, machine: Machine) -> String {
-        let mut messages = Vec::new();
-        let gateway = self.gateway(machine, LOOK_TIMEOUT);
-        if let Some((_, readiness)) = gateway.request("GET", "/readyz", "") {
-            messages.push(readiness);
-        }
-        if gateway.state().is_some() {
+        let connection = self.connect(machine, LOOK_TIMEOUT);
+        let mut messages = Vec::from_iter(connection.readiness());
+        if connection.state().is_some() {
             messages.push(self.autopilot_status(machine).expect("etcdctl runs"));
         }
         messages.extend(self.servers[&machine].warnings().expect("the log can be read"));

@@ -11,11 +11,11 @@ use operator::can_stop::{LinkFault, Step};
 use operator::{Machine, Machines, Observation, Program, Signal};
 use testkit::cluster::AsMember;
 use testkit::faults::SlowDisk;
-use testkit::server::Scheme;
 
 use crate::BoxError;
-use crate::network::{Direction, Loopback, host_name};
-use crate::options::Programs;
+use crate::configuration::Configuration;
+use crate::network::{Direction, Loopback};
+use crate::options::{Options, Programs};
 use crate::server::Server;
 use crate::tools::{poll, succeed, wait_for};
 
@@ -25,17 +25,18 @@ const HANG: Duration = Duration::from_hours(1);
 const DISK_BYTES: u64 = 1 << 30;
 /// Longer than any `--wait` of the test.
 const COMMAND_MAX: Duration = Duration::from_secs(200);
-pub const ROOT_LOGIN: &str = "root:secret";
 
 pub struct Cluster<'a> {
     programs: &'a Programs,
     folder: PathBuf,
     loopback: Loopback,
     pub machines: Machines,
-    pub is_secure: bool,
-    pub needs_login: bool,
+    /// Root's password, if the commands log in with it. Otherwise they have only its certificate.
+    password: Option<String>,
     /// By the numbers of their machines.
     servers: testkit::cluster::Cluster<Server>,
+    /// It is dropped after the servers, which use its files.
+    configuration: Configuration,
     slow_disks: BTreeMap<Machine, SlowDisk>,
     pub faults: Faults,
 }
@@ -71,16 +72,21 @@ impl Faults {
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(programs: &'a Programs, folder: &Path, steps: &[Step]) -> Result<Cluster<'a>, BoxError> {
+    pub fn new(options: &'a Options, folder: &Path, steps: &[Step]) -> Result<Cluster<'a>, BoxError> {
         let size = steps.iter().find_map(|step| if let Step::Members(size) = step { Some(*size) } else { None });
+        let logs_in = steps.contains(&Step::Login);
+        let configuration = match logs_in {
+            true => Configuration::production(&options.programs, folder)?,
+            false => Configuration::new(options, folder)?,
+        };
         let mut cluster = Cluster {
-            programs,
+            programs: &options.programs,
             folder: folder.to_owned(),
             loopback: Loopback::new(folder)?,
             machines: (1..=size.unwrap_or(3)).collect(),
-            is_secure: steps.contains(&Step::Secure),
-            needs_login: false,
+            password: configuration.root_password()?.filter(|_| logs_in),
             servers: Default::default(),
+            configuration,
             slow_disks: BTreeMap::new(),
             faults: Faults::default(),
         };
@@ -95,16 +101,14 @@ impl<'a> Cluster<'a> {
             cluster.servers.insert(usize::from(*machine), server);
         }
         cluster.servers.set_initial_cluster();
-        cluster.write_certificate()?;
+        if let Some(production) = cluster.configuration.as_production() {
+            production.configure(&mut cluster.servers)?;
+        }
         Ok(cluster)
     }
 
-    /// One certificate serves all members, and is its own authority. All connections come from 127.0.0.1.
-    fn write_certificate(&self) -> Result<(), BoxError> {
-        let names = self.machines.iter().map(|machine| host_name(*machine)).chain(["127.0.0.1".to_owned()]);
-        let rcgen::CertifiedKey { cert, signing_key } = rcgen::generate_simple_self_signed(Vec::from_iter(names))?;
-        fs::write(self.folder.join("cert.pem"), cert.pem())?;
-        Ok(fs::write(self.folder.join("key.pem"), signing_key.serialize_pem())?)
+    pub fn logs_in(&self) -> bool {
+        self.password.is_some()
     }
 
     fn disk(&self, machine: Machine) -> PathBuf {
@@ -114,20 +118,10 @@ impl<'a> Cluster<'a> {
     fn new_server(&self, machine: Machine) -> Server {
         let (binary, data) = (self.programs.path(Program::Current, "etcd"), self.disk(machine).join("data"));
         let log = self.folder.join(format!("machine-{machine}.log"));
-        let mut member = self.loopback.member(machine, machine, binary, data, log).with(["--bcrypt-cost=4"]);
+        let mut member = self.loopback.member(machine, machine, binary, data, log);
         member.wrap(self.slow_disks[&machine].command());
-        if self.is_secure {
-            let files = [
-                ("cert-file", "cert.pem"),
-                ("key-file", "key.pem"),
-                ("peer-cert-file", "cert.pem"),
-                ("peer-key-file", "key.pem"),
-                ("peer-trusted-ca-file", "cert.pem"),
-            ];
-            member.flags.extend(files.map(|(flag, name)| format!("--{flag}={}", self.folder.join(name).display())));
-            member.listen = member.listen.with_scheme(Scheme::Https);
-            member.advertised = member.advertised.with_scheme(Scheme::Https);
-        }
+        // Each of the many commands logs in anew, which would overload the computer at the default cost.
+        member.flags.extend(self.logs_in().then(|| "--bcrypt-cost=4".to_owned()));
         member.into()
     }
 
@@ -223,9 +217,9 @@ impl<'a> Cluster<'a> {
         let urls: Vec<String> = endpoints.iter().map(url).collect();
         let mut command = Command::new(self.programs.path(program, "etcdctl"));
         command.arg(format!("--endpoints={}", urls.join(",")));
-        command.args(self.is_secure.then_some("--cacert=cert.pem"));
-        command.args(self.needs_login.then(|| format!("--user={ROOT_LOGIN}")));
-        command.args(words).env_clear().current_dir(&self.folder).stdin(Stdio::null());
+        command.args(self.password.as_ref().map(|password| format!("--user=root:{password}")));
+        command.args(words).env_clear().envs(self.configuration.variables());
+        command.current_dir(&self.folder).stdin(Stdio::null());
         command
     }
 }

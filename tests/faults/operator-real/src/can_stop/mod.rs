@@ -11,13 +11,13 @@ use self::cluster::Cluster;
 use crate::BoxError;
 use crate::campaign::{self, Script};
 use crate::isolated::Verdict;
-use crate::options::{Extent, Options, Programs};
+use crate::options::{Extent, Options};
 
 /// What several seeds must have tested.
 const BASIC_EVENTS: [&str; 2] = ["can-stop: yes", "can-stop: no"];
 /// What a long run must have tested too.
 const FURTHER_EVENTS: [&str; 13] = [
-    "secure",
+    "login",
     "may fail: 1",
     "may fail: 2",
     "may fail: fewer",
@@ -55,7 +55,7 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
 }
 
 /// Runs one sequence in namespaces of its own.
-pub fn judge(programs: &Programs, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
+pub fn judge(options: &Options, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
     let steps = parse_steps(text)?;
-    run::run(Cluster::new(programs, folder, &steps)?, &steps)
+    run::run(Cluster::new(options, folder, &steps)?, &steps)
 }

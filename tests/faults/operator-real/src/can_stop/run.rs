@@ -7,7 +7,7 @@ use operator::can_stop::Step;
 use operator::{Machine, Machines, Observation, Program, Signal};
 use serde_json::Value;
 
-use super::cluster::{Cluster, ROOT_LOGIN, Reply};
+use super::cluster::{Cluster, Reply};
 use crate::BoxError;
 use crate::isolated::{Counts, Verdict};
 use crate::overload::Overload;
@@ -72,24 +72,10 @@ impl Run<'_> {
 
     fn found(&mut self) -> Result<(), Problem> {
         self.fix()?;
-        if self.cluster.is_secure {
-            self.insist(&["user", "add", ROOT_LOGIN])?;
-            self.insist(&["role", "add", "root"])?;
-            self.insist(&["user", "grant-role", "root", "root"])?;
-            self.insist(&["auth", "enable"])?;
-            self.cluster.needs_login = true;
-            self.count("secure");
+        if self.cluster.logs_in() {
+            self.count("login");
         }
         Ok(())
-    }
-
-    /// Repeats a command of the set-up. Some errors show that an earlier attempt has taken effect.
-    fn insist(&mut self, words: &[&str]) -> Result<(), Problem> {
-        self.eventually(check::WORKS, &format!("{words:?} fails"), |run| {
-            let reply = run.cluster.etcdctl(Program::Etcd37, &[1].into(), words)?;
-            Ok(reply.has_succeeded
-                || ["already exists", "user name is empty"].iter().any(|it| reply.errors.contains(it)))
-        })
     }
 
     fn perform(&mut self, step: &Step) -> Result<(), Problem> {

@@ -51,7 +51,7 @@ impl Cluster<'_> {
             self.run_advice(command)?;
             self.start(machine, self.hosts[&machine].launch)?;
         } else if others_are_majority && message.contains("etcdctl member replace") {
-            let serves = |other: &Machine| *other != machine && self.gateway(*other).can_read();
+            let serves = |other: &Machine| *other != machine && self.connect(*other).can_read();
             let Some(via) = running.iter().copied().find(serves) else { return Ok(Advice::NotYet) };
             self.replace(machine, via)?;
         } else if !others_are_majority && message.contains("--force-new-cluster") {
@@ -112,13 +112,13 @@ impl Cluster<'_> {
     fn replace(&mut self, machine: Machine, via: Machine) -> Result<(), Problem> {
         self.empty_directory(machine)?;
         let output = self.shell.directory.join("settings.txt");
-        let script = format!("exec etcdctl --endpoints={} member replace m{machine}", self.gateway(via).address);
+        let script = format!("exec etcdctl --endpoints={} member replace m{machine}", self.address(via));
         let mut command = self.shell.prepare(&script, &self.tools(self.program))?;
         let mut child = command.stdout(File::create(&output)?).spawn()?;
         let has_settings = || fs::read_to_string(&output).is_ok_and(|text| text.contains("ETCD_INITIAL_CLUSTER"));
         poll(self.step_timeout(), || has_settings() || !matches!(child.try_wait(), Ok(None)));
         if has_settings() {
-            self.start_joining(machine, self.gateway(via))?;
+            self.start_joining(machine, &self.connect(via))?;
         }
         if !wait_for(&mut child, self.step_timeout())?.success() {
             return Err(Problem::Broken(check::ADVICE, format!("`{script}` fails")));

@@ -2,19 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use client::methods;
 use operator::procedures::{Exception, Launch, Layout, Step};
 use operator::{Machine, Machines, Program, Signal};
-use serde_json::json;
+use proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
 
 use super::files::{Disks, Shell, Tree};
 use super::{Problem, check};
 use crate::BoxError;
-use crate::gateway::Gateway;
-use crate::network::{CLIENT_PORT, Loopback, PEER_PORT, initial_cluster, url};
+use crate::configuration::Configuration;
+use crate::connection::Connection;
+use crate::network::{CLIENT_PORT, Loopback};
 use crate::options::Programs;
 use crate::server::Server;
 use crate::tools::{poll, succeed};
@@ -51,6 +54,7 @@ pub struct Cluster<'a> {
     /// The server under test.
     pub program: Program,
     pub programs: &'a Programs,
+    pub configuration: &'a Configuration,
     pub hosts: BTreeMap<Machine, Host>,
     pub shell: Shell,
     pub token: String,
@@ -69,6 +73,7 @@ impl<'a> Cluster<'a> {
         program: Program,
         programs: &'a Programs,
         loopback: &'a Loopback,
+        configuration: &'a Configuration,
         logs: PathBuf,
         steps: &[Step],
     ) -> Result<Cluster<'a>, BoxError> {
@@ -95,8 +100,9 @@ impl<'a> Cluster<'a> {
         Ok(Cluster {
             program,
             programs,
+            configuration,
             hosts: peers.iter().map(host).collect(),
-            shell: Shell { directory, log: logs.with_extension("commands.log") },
+            shell: Shell { directory, log: logs.with_extension("commands.log"), variables: configuration.variables() },
             token: "first".to_owned(),
             exceptions_met: BTreeSet::new(),
             has_salvaged_torn_copy: false,
@@ -156,18 +162,22 @@ impl<'a> Cluster<'a> {
         self.hosts.iter().filter(|(_, host)| host.server.is_some()).map(|(machine, _)| *machine).collect()
     }
 
-    pub fn gateway(&self, machine: Machine) -> Gateway {
+    pub fn address(&self, machine: Machine) -> SocketAddr {
+        self.loopback.address(machine, CLIENT_PORT)
+    }
+
+    pub fn connect(&self, machine: Machine) -> Connection {
         let timeout = if self.program.is_etcd() { CALL_TIMEOUT } else { LONG_CALL_TIMEOUT };
-        Gateway { address: self.loopback.address(machine, CLIENT_PORT), timeout }
+        self.configuration.connect(self.address(machine), timeout)
     }
 
     /// The flags that the server and `snapshot restore` share.
     pub fn identity(&self, machine: Machine) -> Vec<String> {
         vec![
             format!("--name=m{machine}"),
-            format!("--initial-advertise-peer-urls={}", url(machine, PEER_PORT)),
+            format!("--initial-advertise-peer-urls={}", self.configuration.peer_url(machine)),
             format!("--initial-cluster-token={}", self.token),
-            format!("--initial-cluster={}", initial_cluster(&self.hosts[&machine].peers)),
+            format!("--initial-cluster={}", self.configuration.initial_cluster(&self.hosts[&machine].peers)),
         ]
     }
 
@@ -192,7 +202,10 @@ impl<'a> Cluster<'a> {
             (self.has_frequent_snapshots, "--snapshot-catchup-entries=5"),
         ];
         let optional = optional.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag);
-        let mut server = Server::from(member.with(optional));
+        let mut member = member.with(optional);
+        // There is no `--join`, since these procedures say themselves how a member finds its cluster, as they must with etcd.
+        self.configuration.apply(&mut member)?;
+        let mut server = Server::from(member);
         server.start()?;
         let host = self.host(machine);
         (host.server, host.launch) = (Some(server), launch);
@@ -215,23 +228,24 @@ impl<'a> Cluster<'a> {
     pub fn rejoin(&mut self, machine: Machine) -> Result<(), Problem> {
         self.halt(&[machine].into(), Signal::Stop)?;
         self.await_service()?;
-        let via = self.running().first().copied().map(|via| self.gateway(via));
+        let via = self.running().first().copied().map(|via| self.connect(via));
         let via = via.ok_or_else(|| Problem::Broken(check::SERVES, "no member runs".to_owned()))?;
         let listed = || via.members().map(|members| members.into_iter().find(|(_, member)| member.host == machine));
         // A call may take effect without an answer, so only the list counts.
         let is_removed = poll(self.step_timeout(), || match listed() {
-            Some(Some((id, _))) => via.call("cluster/member/remove", json!({"ID": id.to_string()})).is_some(),
+            Some(Some((id, _))) => via.call(&methods::MEMBER_REMOVE, MemberRemoveRequest { id }).is_some(),
             list => list.is_some(),
         });
-        let add = || via.call("cluster/member/add", json!({"peerURLs": [url(machine, PEER_PORT)]})).is_some();
+        let addition = MemberAddRequest { peer_urls: vec![self.configuration.peer_url(machine)], is_learner: false };
+        let add = || via.call(&methods::MEMBER_ADD, addition.clone()).is_some();
         if !is_removed || !poll(self.step_timeout(), || listed().flatten().is_some() || add()) {
             return Err(Problem::Broken(check::SERVES, format!("m{machine} can't be removed and added")));
         }
-        self.start_joining(machine, via)
+        self.start_joining(machine, &via)
     }
 
     /// Starts a member that the cluster has just added.
-    pub fn start_joining(&mut self, machine: Machine, via: Gateway) -> Result<(), Problem> {
+    pub fn start_joining(&mut self, machine: Machine, via: &Connection) -> Result<(), Problem> {
         let mut peers = Machines::new();
         poll(self.step_timeout(), || {
             peers = via.members().into_iter().flatten().map(|(_, member)| member.host).collect();
@@ -239,7 +253,7 @@ impl<'a> Cluster<'a> {
         });
         // The new member may ask any other one for the list.
         for other in self.running() {
-            poll(CALL_TIMEOUT, || self.gateway(other).members() == via.members());
+            poll(CALL_TIMEOUT, || self.connect(other).members() == via.members());
         }
         let host = self.host(machine);
         (host.peers, host.is_joining) = (peers, true);

@@ -27,6 +27,7 @@ copy() { mkdir -p $2 && cp -a --sparse=always $1/. $2/; }
 pub struct Shell {
     pub directory: PathBuf,
     pub log: PathBuf,
+    pub variables: Vec<(&'static str, PathBuf)>,
 }
 
 impl Shell {
@@ -36,6 +37,7 @@ impl Shell {
         writeln!(log, "==== {script}")?;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", &format!("{FUNCTIONS}{script}")]).env_clear().current_dir(&self.directory);
+        shell.envs(self.variables.iter().cloned());
         shell.env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH")?));
         shell.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok(shell)

@@ -16,9 +16,10 @@ use self::cluster::Cluster;
 use self::run::Outcome;
 use crate::BoxError;
 use crate::campaign::{self, Script};
+use crate::configuration::Configuration;
 use crate::isolated::Verdict;
 use crate::network::Loopback;
-use crate::options::{Extent, Options, Programs};
+use crate::options::{Extent, Options};
 use crate::tools::Problem;
 
 /// What must hold wherever it holds for etcd.
@@ -74,12 +75,14 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
 }
 
 /// Runs one sequence in namespaces of its own.
-pub fn judge(programs: &Programs, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
+pub fn judge(options: &Options, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
     let steps = parse_steps(text)?;
     let loopback = Loopback::new(folder)?;
+    let configuration = Configuration::new(options, folder)?;
     let run = |name: &str, steps: &[Step], oracle: Option<&Outcome>| {
         let program = if oracle.is_some() { Program::Current } else { Program::Etcd37 };
-        run::run(Cluster::new(program, programs, &loopback, folder.join(name), steps)?, steps, oracle)
+        let cluster = Cluster::new(program, &options.programs, &loopback, &configuration, folder.join(name), steps)?;
+        run::run(cluster, steps, oracle)
     };
     let etcd = run("etcd", &steps, None)?;
     // Quorate owes nothing after etcd's last working cluster.

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use operator::procedures::{Disk, Identity, Manner, Part, Placement, Restore, Source, Step, Tools};
 use operator::{Machine, Machines, Program, Signal};
-use serde_json::json;
 
 use super::cluster::{Cluster, Host};
 use super::files::Tree;
 use super::service::OBSOLETE_VALUE;
 use super::{Problem, check};
 use crate::BoxError;
-use crate::gateway::number;
 use crate::tools::poll;
 
 impl Cluster<'_> {
@@ -56,7 +54,7 @@ impl Cluster<'_> {
             }
             Step::Save(machine, tools) if self.hosts.contains_key(machine) => {
                 self.await_service()?;
-                let save = format!("etcdctl --endpoints={} snapshot save saved/db", self.gateway(*machine).address);
+                let save = format!("etcdctl --endpoints={} snapshot save saved/db", self.address(*machine));
                 self.run_tool(*tools, &format!("mkdir -p saved && {save} && sha256sum saved/db > saved/checksums"))?;
             }
             Step::Inspect(tools) => {
@@ -95,8 +93,8 @@ impl Cluster<'_> {
     /// not show that, since they are written before their commit ends.
     pub fn flush(&self) -> bool {
         self.running().into_iter().all(|machine| {
-            let Some(status) = self.gateway(machine).call("maintenance/status", json!({})) else { return false };
-            let revision: i64 = number(&status["header"]["revision"]);
+            let Some(header) = self.connect(machine).status().and_then(|status| status.header) else { return false };
+            let revision = header.revision;
             let db = self.hosts[&machine].tree.db();
             let script = format!(
                 "cp {db} flushed.db && etcdutl snapshot status -w json flushed.db | grep -q '\"revision\":{revision},'"

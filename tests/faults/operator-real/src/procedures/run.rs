@@ -10,7 +10,6 @@ use super::cluster::{CALL_TIMEOUT, Cluster};
 use super::service::{Keys, put};
 use super::{Problem, check};
 use crate::BoxError;
-use crate::gateway::Gateway;
 use crate::isolated::Counts;
 
 /// A working cluster after a `Write`.
@@ -75,6 +74,7 @@ impl Run<'_> {
         let began = Instant::now();
         self.outcome.steps_begun = steps.iter().take_while(|step| !matches!(step, Step::Write(_))).count();
         self.cluster.found(steps)?;
+        self.cluster.enable_auth_at_etcd()?;
         self.cluster.write_obsolete_value()?;
         for (now, step) in steps.iter().enumerate() {
             self.outcome.steps_begun = now + 1;
@@ -112,7 +112,7 @@ impl Run<'_> {
     fn try_write(&mut self, now: usize) -> bool {
         for machine in self.cluster.running() {
             let key = (now, machine.into());
-            if put(Gateway { timeout: CALL_TIMEOUT, ..self.cluster.gateway(machine) }, key) {
+            if put(&self.cluster.configuration.connect(self.cluster.address(machine), CALL_TIMEOUT), key) {
                 self.acknowledged.insert(key);
                 continue;
             }

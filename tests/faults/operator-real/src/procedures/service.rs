@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use client::methods;
 use operator::procedures::Launch;
 use operator::{Machine, Observation};
-use serde_json::{Value, json};
+use proto::etcdserverpb::{MoveLeaderRequest, StatusResponse};
 
 use super::cluster::Cluster;
 use super::{Problem, check};
-use crate::gateway::{Gateway, encode, number};
+use crate::connection::Connection;
 use crate::tools::{POLL_INTERVAL, poll};
 
 /// A service manager starts a member again this often during one wait.
@@ -30,25 +31,29 @@ fn value_of(key: Key) -> String {
     format!("the value of {}.", name(key))
 }
 
-fn put_text(gateway: Gateway, key: &str, value: &str) -> bool {
-    gateway.call("kv/put", json!({"key": encode(key), "value": encode(value)})).is_some()
-}
-
-pub fn put(gateway: Gateway, key: Key) -> bool {
-    put_text(gateway, &format!("{FOLDER}{}", name(key)), &value_of(key))
+pub fn put(connection: &Connection, key: Key) -> bool {
+    connection.put(&format!("{FOLDER}{}", name(key)), &value_of(key)).is_some()
 }
 
 impl Cluster<'_> {
     /// Waits until every member that should run answers a linearizable read.
     pub fn await_service(&mut self) -> Result<(), Problem> {
         self.supervise(check::SERVES, |cluster| {
-            cluster.running().into_iter().find(|machine| !cluster.gateway(*machine).can_read()).map_or(Ok(()), Err)
+            cluster.running().into_iter().find(|machine| !cluster.connect(*machine).can_read()).map_or(Ok(()), Err)
         })
+    }
+
+    /// Quorate does this by itself.
+    pub fn enable_auth_at_etcd(&mut self) -> Result<(), Problem> {
+        let Some(password) = self.configuration.root_password()?.filter(|_| self.program.is_etcd()) else {
+            return Ok(());
+        };
+        self.supervise(check::SERVES, |cluster| cluster.connect(1).enable_auth(&password).then_some(()).ok_or(1))
     }
 
     pub fn write_obsolete_value(&mut self) -> Result<(), Problem> {
         for value in [OBSOLETE_VALUE, "current"] {
-            self.supervise(check::SERVES, |cluster| put_text(cluster.gateway(1), "old", value).then_some(()).ok_or(1))?;
+            self.supervise(check::SERVES, |cluster| cluster.connect(1).put("old", value).ok_or(1))?;
         }
         Ok(())
     }
@@ -61,12 +66,12 @@ impl Cluster<'_> {
         let mut keys = Keys::new();
         for (number, machine) in running.iter().cycle().take(count.max(running.len())).enumerate() {
             self.supervise(check::SERVES, |cluster| {
-                let gateway = cluster.gateway(*machine);
-                if put(gateway, (step, number)) {
+                let connection = cluster.connect(*machine);
+                if put(&connection, (step, number)) {
                     return Ok(());
                 }
                 let is_missing = |keys: BTreeMap<String, String>| !keys.contains_key(&name((step, number)));
-                dropped += u64::from(gateway.read_folder(FOLDER).is_some_and(is_missing));
+                dropped += u64::from(connection.read_folder(FOLDER).is_some_and(is_missing));
                 Err(*machine)
             })?;
             keys.insert((step, number));
@@ -79,10 +84,10 @@ impl Cluster<'_> {
         let data = self.supervise(check::AGREES, |cluster| {
             let mut first = None;
             for machine in cluster.running() {
-                let gateway = cluster.gateway(machine);
-                let data = gateway.read_folder(FOLDER).ok_or(machine)?;
-                let header = &gateway.call("kv/range", json!({"key": encode("none")})).ok_or(machine)?["header"];
-                let view = (data, number::<u64>(&header["cluster_id"]), number::<i64>(&header["revision"]));
+                let connection = cluster.connect(machine);
+                let data = connection.read_folder(FOLDER).ok_or(machine)?;
+                let header = connection.read_header().ok_or(machine)?;
+                let view = (data, header.cluster_id, header.revision);
                 if *first.get_or_insert_with(|| view.clone()) != view {
                     return Err(machine);
                 }
@@ -103,15 +108,15 @@ impl Cluster<'_> {
     pub fn settle_leader(&self) {
         let running = self.running();
         let Some(first) = running.first().filter(|_| running.len() > 1) else { return };
-        let status = |machine: &Machine| self.gateway(*machine).call("maintenance/status", json!({}));
-        let leads = |status: &Value| status["leader"] == status["header"]["member_id"];
+        let status = |machine: &Machine| self.connect(*machine).status();
+        let id = |status: &StatusResponse| status.header.unwrap_or_default().member_id;
+        let leads = |status: &StatusResponse| status.leader == id(status);
         poll(self.step_timeout(), || {
             let Some(wanted) = status(first) else { return false };
             if !leads(&wanted)
                 && let Some(leader) = running.iter().find(|machine| status(machine).is_some_and(|it| leads(&it)))
             {
-                let request = json!({"targetID": wanted["header"]["member_id"]});
-                self.gateway(*leader).call("maintenance/transfer-leadership", request);
+                self.connect(*leader).call(&methods::MOVE_LEADER, MoveLeaderRequest { target_id: id(&wanted) });
             }
             leads(&wanted)
         });

@@ -24,6 +24,8 @@ pub struct Abilities {
     pub can_damage: bool,
     /// Whether it can run `etcdctl doctor`, and drop only some packets.
     pub has_doctor: bool,
+    /// Whether its servers share an archive.
+    pub has_archive: bool,
 }
 
 impl Abilities {
@@ -41,6 +43,7 @@ impl Abilities {
             unsupported_tasks: Vec::new(),
             can_damage: true,
             has_doctor: true,
+            has_archive: true,
         }
     }
 }
@@ -59,6 +62,7 @@ struct Plan {
     used: Machines,
     /// The flags that vary in this run.
     flags: Vec<(String, Vec<String>)>,
+    has_archive: bool,
 }
 
 pub fn generate(seed: u64, abilities: &Abilities) -> Vec<Action> {
@@ -113,6 +117,7 @@ impl Plan {
             listed: first.clone(),
             used: first,
             flags,
+            has_archive: abilities.has_archive,
         }
     }
 
@@ -199,6 +204,14 @@ impl Plan {
         }
     }
 
+    /// The manual says to give each new or restored cluster an archive of its own. Members found no cluster if their archive has
+    /// data, so only this lets the other safeguards against a second cluster show.
+    fn move_archive(&mut self) {
+        if self.has_archive && self.flags_rng.percent(75) {
+            self.push(Action::MoveArchive);
+        }
+    }
+
     fn list(&mut self, machines: Machines) {
         self.listed = machines.clone();
         self.push(Action::Dns(machines));
@@ -237,7 +250,7 @@ mod tests {
     fn the_seeds_have_every_kind_of_action() {
         let text = text_of_many_seeds(&Abilities::sample());
         let kinds = "start, bootstrap previous, bootstrap etcd-3.5, bootstrap etcd-3.7, force, stop, kill, freeze, \
-            thaw, flags, cluster-size, upgrade, rename, wipe, damage, clone, swap, backup, roll-back, restore saved, \
+            thaw, flags, cluster-size, move-archive, upgrade, rename, wipe, damage, clone, swap, backup, roll-back, restore saved, \
             restore staging, dns, ipv6, partition, impair large, impair inbound, follow-doctor, set-size, pause, resume, remove, save, delete-all, copy mirror, \
             copy etcd-mirror, copy import, wait, settle";
         for kind in kinds.split(", ") {
@@ -248,7 +261,7 @@ mod tests {
     #[test]
     fn what_a_backend_lacks_is_left_out() {
         let text = text_of_many_seeds(&Abilities { unsupported_tasks: vec!["twin", "force"], ..Abilities::default() });
-        for kind in ["rename", "force", "bootstrap", "="] {
+        for kind in ["rename", "force", "bootstrap", "move-archive", "="] {
             assert!(!text.contains(kind), "{kind}");
         }
     }

@@ -233,6 +233,7 @@ fn redeploy(plan: &mut Plan) {
     }
     plan.size = size;
     plan.push(Action::ClusterSize(size));
+    plan.move_archive();
     if plan.rng.percent(50) {
         plan.list(new.clone());
     } else {
@@ -281,6 +282,7 @@ fn restore(plan: &mut Plan) {
     let restored = plan.rng.some(&plan.running, count);
     let others = &plan.running - &restored;
     plan.push(Action::Disk(DiskChange::Restore(source, restored.clone())));
+    plan.move_archive();
     if plan.rng.percent(50) {
         others.iter().for_each(|machine| plan.push(Action::Disk(DiskChange::Wipe(*machine))));
     }

@@ -30,6 +30,7 @@ impl Runner<'_> {
             }
             Action::Flags(machine, flags) => self.record.machine(*machine).flags = flags.clone(),
             Action::ClusterSize(size) => self.record.cluster_size = *size,
+            Action::MoveArchive => self.backend.move_archive(),
             Action::Upgrade(machine) => self.record.machine(*machine).program = Program::Current,
             Action::Downgrade(machine) => self.record.machine(*machine).program = Program::Previous,
             Action::Rename(machine, host) => self.record.machine(*machine).host = *host,

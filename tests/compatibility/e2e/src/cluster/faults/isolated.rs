@@ -5,13 +5,13 @@ use super::net::Network;
 use super::proxy::Proxy;
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
+use crate::cluster::configuration::{Configuration, Program};
 use crate::cluster::connected::{self, ConnectedMember};
 use crate::cluster::member;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use testkit::cluster::{Address, Cluster, Member};
-use testkit::production::{ClientFiles, Production};
+use testkit::cluster::{Address, Cluster};
 
 /// The timeout of calls by the tests.
 const CALL: Duration = Duration::from_secs(3);
@@ -79,14 +79,6 @@ impl Drop for SmallDisk {
     }
 }
 
-/// Quorate's server, and how it is configured.
-#[derive(Clone, Debug)]
-pub struct Program {
-    pub binary: PathBuf,
-    /// Whether the members have the [production configuration](testkit::production), from the `etcdutl` beside the server.
-    pub is_production: bool,
-}
-
 /// The options of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
@@ -105,17 +97,21 @@ pub struct IsolatedCluster {
     pub proxies: Vec<Proxy>,
     pub disks: Vec<MemberDisk>,
     pub network: Network,
-    /// With the connector that presents root's certificate.
-    production: Option<(Production, tls::Connector)>,
+    configuration: Configuration,
 }
 
 impl IsolatedCluster {
     /// Starts all members for the first time and waits until each responds.
     pub async fn form(options: &ClusterOptions, folder: &Path) -> Result<IsolatedCluster, BoxError> {
         let network = Network::new(options.size)?;
-        let mut cluster =
-            IsolatedCluster { members: Cluster::default(), proxies: vec![], disks: vec![], network, production: None };
-        let Program { binary, is_production } = &options.program;
+        let mut cluster = IsolatedCluster {
+            members: Cluster::default(),
+            proxies: vec![],
+            disks: vec![],
+            network,
+            configuration: Configuration::default(),
+        };
+        let binary = &options.program.binary;
         let mut processes = Vec::new();
         for number in 0..options.size {
             let dir = folder.join(format!("m{number}"));
@@ -136,11 +132,9 @@ impl IsolatedCluster {
             processes.push(member);
         }
         let mut processes = Cluster::new(processes);
-        if *is_production {
-            cluster.production = Some(configure_production(&mut processes, &binary.with_file_name("etcdutl"))?);
-        }
+        cluster.configuration = Configuration::apply(&options.program, &mut processes)?;
         for (number, process) in std::mem::take(&mut *processes) {
-            let client = cluster.connect(&process.client_url(), CALL)?;
+            let client = cluster.configuration.connect(&process.client_url(), CALL)?;
             cluster.members.insert(number, ConnectedMember { process, client });
         }
         connected::start(&mut cluster.members).await?;
@@ -149,7 +143,7 @@ impl IsolatedCluster {
 
     /// A client with a connection of its own for each member. `limit` is the timeout of calls.
     pub fn new_clients(&self, limit: Duration) -> Result<Vec<MemberClient>, BoxError> {
-        self.members.members().map(|member| self.connect(&member.client_url(), limit)).collect()
+        self.members.members().map(|member| self.configuration.connect(&member.client_url(), limit)).collect()
     }
 
     pub fn size(&self) -> usize {
@@ -164,23 +158,4 @@ impl IsolatedCluster {
     pub fn client(&self, member: usize) -> &MemberClient {
         &self.members[member].client
     }
-
-    fn connect(&self, url: &str, limit: Duration) -> Result<MemberClient, BoxError> {
-        match &self.production {
-            Some((_, connector)) => MemberClient::with_tls(url, limit, connector),
-            None => MemberClient::new(url, limit),
-        }
-    }
-}
-
-fn configure_production(
-    members: &mut Cluster<Member>,
-    etcdutl: &Path,
-) -> Result<(Production, tls::Connector), BoxError> {
-    let hosts = Vec::from_iter(members.members().map(|member| member.advertised.host.as_str()));
-    let production = Production::init(etcdutl, &hosts)?;
-    production.configure(members)?;
-    let ClientFiles { ca, cert, key } = production.client_files();
-    let settings = tls::Settings { trusted_ca: ca, cert, key, ..tls::Settings::default() };
-    Ok((production, tls::Connector::new(&settings, &[b"h2".as_slice()])?))
 }

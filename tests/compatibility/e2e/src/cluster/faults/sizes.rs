@@ -1,9 +1,10 @@
 //! Clusters of other sizes start and survive the loss of a minority. One of four members that is split into halves only
 //! serves requests that need no majority.
 
-use super::isolated::{ClusterOptions, DiskKind, IsolatedCluster, Program};
+use super::isolated::{ClusterOptions, DiskKind, IsolatedCluster};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
+use crate::cluster::configuration::Program;
 use crate::cluster::{connected, hashes, keep_logs};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
