@@ -76,12 +76,14 @@ pub fn start_write_back(file: &File) {
 pub fn await_write_back(file: &File, len: u64) -> io::Result<()> {
     let len = i64::try_from(len).map_err(io::Error::other)?;
     // SAFETY: the descriptor is open, and the call takes no pointer.
-    if unsafe { libc::sync_file_range(file.as_raw_fd(), 0, len, libc::SYNC_FILE_RANGE_WAIT_BEFORE) } == 0 {
+    let has_succeeded = |flags| unsafe { libc::sync_file_range(file.as_raw_fd(), 0, len, flags) } == 0;
+    if has_succeeded(libc::SYNC_FILE_RANGE_WAIT_BEFORE) {
         return Ok(());
     }
     let error = io::Error::last_os_error();
-    // Some sandboxes lack the call. No writing has started there either.
-    let is_missing = matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::PermissionDenied);
+    // Some sandboxes lack the call, and no writing has started there. The error code can't tell, because a write to a network
+    // file system may fail with the same one. Without flags the call does nothing, so it fails only if it is missing.
+    let is_missing = !has_succeeded(0);
     if is_missing { Ok(()) } else { Err(error) }
 }
 
