@@ -26,7 +26,6 @@ class Part(Enum):
     USERS = ("--enable-auth", "--root-password-file")
     AUTOPILOT = ("--autopilot",)
     ARCHIVE = ("--archive-",)
-    COMPACTION = ("--auto-compaction-",)
 
 
 class Production:
