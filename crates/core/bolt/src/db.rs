@@ -33,8 +33,8 @@ pub struct Options {
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
     pub replace_empty: bool,
-    /// Whether this process has synced the file and its name, and has not changed them since. Otherwise opening it for
-    /// writing takes two syncs.
+    /// Skips the two syncs that make the file and its name durable before the first commit. Only for a caller that has
+    /// synced both itself, or that commits nothing.
     pub is_durable: bool,
     /// Whether commits store the free list. etcd does not; readers accept both.
     pub freelist_sync: bool,

@@ -283,8 +283,9 @@ impl IncomingDb {
         if self.len == 0 {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the database is empty"));
         }
-        // Opening checks the whole file.
-        let opened = bolt::Db::open(self.receiver.disk.clone(), &self.temporary, bolt::Options::default());
+        // Opening checks the whole file. No commit follows, so it needs no syncs.
+        let options = bolt::Options { is_durable: true, ..bolt::Options::default() };
+        let opened = bolt::Db::open(self.receiver.disk.clone(), &self.temporary, options);
         opened.map(drop).map_err(|damage| io::Error::new(io::ErrorKind::InvalidData, damage))
     }
 

@@ -56,6 +56,18 @@ fn a_database_stays_while_a_guard_an_announcement_or_raft_needs_it() {
 }
 
 #[test]
+fn a_transfer_syncs_only_the_file_and_its_name() {
+    let disk = MemDisk::new(1);
+    let mut member = start(&disk);
+    let (_, bytes) = snapshot_of(&mut member);
+    let before = disk.counters().syncs;
+    let _guard = receive(&member, 100, &bytes).unwrap();
+    assert_eq!(disk.counters().syncs - before, 2);
+    let received = member.booted.dir.snap().join("0000000000000064.snap.db");
+    assert_eq!(disk.power_loss().metadata(&received).unwrap().len, bytes.len() as u64);
+}
+
+#[test]
 fn simultaneous_transfers_have_files_of_their_own() {
     let disk = MemDisk::new(1);
     let mut member = start(&disk);
