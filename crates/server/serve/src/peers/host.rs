@@ -44,6 +44,8 @@ pub struct Host {
     pub version: Version,
     pub arrivals: SnapshotReceiver,
     pub removal_reported: AtomicBool,
+    /// Held while the keys of a lease are listed for another member.
+    pub listing_keys: Arc<tokio::sync::Mutex<()>>,
     /// With `--force-new-cluster`, the members of the old cluster. They have no influence on the new one.
     pub former_members: Option<Vec<u64>>,
     /// Only if the v2 API is served.
@@ -188,16 +190,24 @@ impl ::peer::Host for Host {
         &self,
         request: LeaseTimeToLiveRequest,
     ) -> BoxFuture<Result<LeaseTimeToLiveResponse, LeaseError>> {
-        let handle = self.handle();
+        let (handle, listing_keys) = (self.handle(), self.listing_keys.clone());
         Box::pin(async move {
             let handle = handle.map_err(|error| LeaseError::Failed(error.to_string()))?;
             let LeaseTimeToLiveRequest { id, keys } = request;
             failpoint::wait!("beforeLookupWhenForwardLeaseTimeToLive", tokio::time::sleep);
             match ask(&handle, |ticket| Event::LeaseTimeToLive { ticket, lease: id }).await? {
                 NodeResponse::LeaseTimeLeft(Some(time)) => {
+                    let respond = move || leases::time_left(&handle, id, time, keys);
+                    let response = if keys {
+                        // This thread also sends the heartbeats. Many long lists at once would delay them, even if it only had to
+                        // send the lists.
+                        let _turn = listing_keys.lock().await;
+                        on_reader_thread(respond).await.map_err(|failure| LeaseError::Failed(failure.to_string()))?
+                    } else {
+                        respond()
+                    };
                     // An empty header, which the asking member replaces by its own.
-                    let header = Some(ResponseHeader::default());
-                    Ok(LeaseTimeToLiveResponse { header, ..leases::time_left(&handle, id, time, keys) })
+                    Ok(LeaseTimeToLiveResponse { header: Some(ResponseHeader::default()), ..response })
                 }
                 NodeResponse::LeaseTimeLeft(None) => Err(LeaseError::NotFound),
                 NodeResponse::NotLeader { .. } => Err(LeaseError::NotPrimary),

@@ -62,6 +62,7 @@ pub fn prepare(setup: PeerSetup<'_>) -> PreparedTransport {
         Identity { member: *member_id, cluster: *cluster_id, version: setup.version, peer_urls: setup.peer_urls };
     let running = Arc::new(OnceLock::new());
     let host = Host {
+        listing_keys: Arc::default(),
         running: running.clone(),
         inbox: setup.inbox,
         reader: reader.clone(),
