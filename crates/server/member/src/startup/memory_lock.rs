@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use telemetry::logging;
 
-/// The database file, locked from its first sync on.
+/// The database file, locked in memory. Each sync adjusts the lock to its size.
 pub struct LockedPages {
     inner: Arc<dyn File>,
     /// The same file, for the mapping.
@@ -23,7 +23,9 @@ pub struct LockedPages {
 impl LockedPages {
     /// `inner` is the file at `path`.
     pub fn new(inner: Arc<dyn File>, path: &Path) -> io::Result<LockedPages> {
-        Ok(LockedPages { inner, mapped: std::fs::File::open(path)?, pages: Mutex::default() })
+        let file = LockedPages { inner, mapped: std::fs::File::open(path)?, pages: Mutex::default() };
+        file.adjust_lock()?;
+        Ok(file)
     }
 
     /// Adjusts the lock to the size of the file. Fails only if nothing can be locked; later failures are logged.
@@ -95,6 +97,9 @@ mod tests {
         }
         drop(file);
         assert_eq!(locked(), 0);
+        let reopened = LockedPages::new(RealDisk.open(&path, Open::Write).expect("a file"), &path).expect("opened");
+        assert_eq!(locked(), 8 << 10, "without a sync");
+        drop(reopened);
         std::fs::remove_file(&path).expect("removed");
     }
 }
