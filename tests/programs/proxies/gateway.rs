@@ -1,4 +1,4 @@
-//! The TCP gateway when it lacks file descriptors.
+//! The TCP gateway when it can't use pipes.
 
 use super::Proxy;
 use crate::common::until;
@@ -37,4 +37,24 @@ async fn an_open_connection_works_beside_a_stalled_one_when_all_file_descriptors
         client.read_to_end(&mut received).unwrap();
     });
     assert!(received == sent, "{} of {} bytes", received.len(), sent.len());
+}
+
+#[tokio::test]
+async fn connections_work_in_a_sandbox_that_refuses_splice() {
+    if std::process::Command::new("strace").arg("-V").output().is_err() {
+        return testkit::skip("no strace for a sandbox (package strace)");
+    }
+    for error in ["EINVAL", "ENOSYS", "EPERM"] {
+        let member = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut sandbox = testkit::process::command("strace");
+        sandbox.args(["-Dqqf", "-o/dev/null", "--trace=splice", &format!("--inject=splice:error={error}")]);
+        sandbox.arg(env!("CARGO_BIN_EXE_etcd"));
+        let gateway =
+            Proxy::start_by(sandbox, "gateway", &["--endpoints", &member.local_addr().unwrap().to_string()]).await;
+        // The first connection has only shown that the gateway listens.
+        member.accept().unwrap().0.read_to_end(&mut Vec::new()).unwrap();
+        let mut client = TcpStream::connect(("127.0.0.1", gateway.port)).unwrap();
+        client.write_all(b"request").and_then(|()| client.shutdown(Shutdown::Write)).unwrap();
+        assert_eq!(std::io::read_to_string(member.accept().unwrap().0).unwrap(), "request", "{error}");
+    }
 }

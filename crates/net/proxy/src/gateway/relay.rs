@@ -3,18 +3,23 @@
 //! They go through a pipe, which halves the CPU time of large responses. A connection has a pipe only while it has bytes
 //! in it, so an idle one takes no further memory or file descriptors.
 
-use std::io;
+use std::io::{self, ErrorKind};
+use std::time::Duration;
 
 use nonpoison::Mutex;
 use os::pipe::Pipe;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::sync::SetOnce;
 
 /// The most empty pipes that are kept for later use. Each takes the file descriptors of one connection.
 const SPARE_PIPES_MAX: usize = 2;
 /// The bytes that are copied at a time, where a pipe can't be used.
 const COPIED_BYTES_MAX: usize = 8 << 10;
+/// How long one side may be silent after the other has ended. Otherwise a member that hangs would keep the connections of all
+/// clients that have given up.
+const SILENCE_AFTER_END_MAX: Duration = Duration::from_secs(10);
 
 /// Relays any number of connections.
 #[derive(Default)]
@@ -26,12 +31,22 @@ impl Relay {
     /// Returns when both connections have ended, or one has failed.
     pub async fn run(&self, one: &mut TcpStream, other: &mut TcpStream) -> io::Result<()> {
         let ((from_one, to_one), (from_other, to_other)) = (one.split(), other.split());
-        tokio::try_join!(self.one_way(from_one, to_other), self.one_way(from_other, to_one)).map(drop)
+        let end = SetOnce::new();
+        tokio::try_join!(self.one_way(from_one, to_other, &end), self.one_way(from_other, to_one, &end)).map(drop)
     }
 
-    async fn one_way(&self, from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
+    /// The direction that ends first sets `end`.
+    async fn one_way(&self, from: ReadHalf<'_>, mut to: WriteHalf<'_>, end: &SetOnce<()>) -> io::Result<()> {
         loop {
-            from.readable().await?;
+            let silence_after_end = async {
+                end.wait().await;
+                tokio::time::sleep(SILENCE_AFTER_END_MAX).await;
+            };
+            tokio::select! {
+                biased;
+                readable = from.readable() => readable?,
+                () = silence_after_end => return Err(ErrorKind::TimedOut.into()),
+            }
             if self.pass_through_pipe(from.as_ref(), to.as_ref()).await? {
                 continue;
             }
@@ -39,18 +54,29 @@ impl Relay {
             // working while new ones use up all file descriptors.
             let mut bytes = Vec::with_capacity(COPIED_BYTES_MAX);
             match from.try_read_buf(&mut bytes) {
-                Ok(0) => return to.shutdown().await,
+                Ok(0) => {
+                    let _was_set = end.set(());
+                    return to.shutdown().await;
+                }
                 Ok(_) => to.write_all(&bytes).await?,
                 Err(error) => ignore_would_block(error)?,
             }
         }
     }
 
-    /// Passes on what has arrived. Returns false if that is nothing, or if there is no pipe.
+    /// Passes on what has arrived. Returns false if that is nothing, or if no pipe can be used.
     async fn pass_through_pipe(&self, from: &TcpStream, to: &TcpStream) -> io::Result<bool> {
         let spare = self.spare_pipes.lock().pop();
         let Ok(mut pipe) = spare.map_or_else(Pipe::new, Ok) else { return Ok(false) };
-        pipe.fill(from).or_else(ignore_would_block)?;
+        match pipe.fill(from) {
+            // Some sandboxes can't connect a socket to a pipe, or forbid it.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::InvalidInput | ErrorKind::Unsupported | ErrorKind::PermissionDenied
+                ) => {}
+            filled => filled.or_else(ignore_would_block)?,
+        }
         let has_bytes = !pipe.is_empty();
         // After an error the pipe is dropped, so that no other connection gets the rest of its content.
         while !pipe.is_empty() {
@@ -65,7 +91,7 @@ impl Relay {
 }
 
 fn ignore_would_block(error: io::Error) -> io::Result<()> {
-    if error.kind() == io::ErrorKind::WouldBlock { Ok(()) } else { Err(error) }
+    if error.kind() == ErrorKind::WouldBlock { Ok(()) } else { Err(error) }
 }
 
 #[cfg(test)]
@@ -116,6 +142,15 @@ mod tests {
             relaying.await.unwrap().unwrap();
         };
         futures_util::future::join_all([0, 1, 5000, 3 << 20, 5 << 20].into_iter().enumerate().map(exchange)).await;
+    }
+
+    /// The paused clock advances only while all tasks wait.
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_server_loses_its_connection_only_after_the_client_has_left() {
+        let (client, _server, mut relaying) = relayed(&Arc::default()).await;
+        assert!(tokio::time::timeout(100 * SILENCE_AFTER_END_MAX, &mut relaying).await.is_err());
+        drop(client);
+        assert_eq!(relaying.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
     }
 
     #[tokio::test]
