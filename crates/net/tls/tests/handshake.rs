@@ -320,5 +320,8 @@ async fn both_sides_can_have_certificates_with_ml_dsa() {
         std::fs::write(&own.key, pair.serialize_pem()).unwrap();
         let (acceptor, connector) = (Acceptor::new(&own, None).unwrap(), Connector::new(&own, &[]).unwrap());
         assert_eq!(connect(&acceptor, &connector, "localhost").await, (Ok("[\"localhost\"]".to_owned()), Ok(())));
+        let protocol = ProtocolOptions { version_max: Some(Version::Tls12), ..ProtocolOptions::default() };
+        let refusal = Acceptor::new(&Settings { protocol, ..own.clone() }, None).err().unwrap().to_string();
+        assert!(refusal.ends_with("has an ML-DSA key, which needs TLS 1.3; remove --tls-max-version"), "{refusal}");
     }
 }

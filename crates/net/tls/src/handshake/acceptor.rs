@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{HandshakeKind, NamedGroup, ServerConfig};
+use rustls::{HandshakeKind, NamedGroup, ServerConfig, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::LazyConfigAcceptor;
 
@@ -20,7 +20,7 @@ use crate::error::{CertError, SetupError};
 use crate::files::reload::{Reloadable, Reloader};
 use crate::files::{self, RevokedSerials};
 use crate::revocation::{OpenConnections, Revocable};
-use crate::settings::Settings;
+use crate::settings::{Settings, Version};
 use crate::signature;
 use crate::verification::chain::{Purpose, Roots};
 use crate::verification::client_address::{self, HostLookup};
@@ -117,7 +117,17 @@ impl Acceptor {
         let mut reloader = Reloader::new();
         let (cert, key) = (settings.cert.clone(), settings.key.clone());
         let paths = vec![cert.clone(), key.clone()];
-        let identity = reloader.add(Reloadable::new(paths, move || files::load_identity(&cert, &key))?);
+        let version_max = settings.protocol.version_max;
+        let load = move || {
+            let identity = files::load_identity(&cert, &key)?;
+            let ml_dsa = [SignatureScheme::ML_DSA_44, SignatureScheme::ML_DSA_65, SignatureScheme::ML_DSA_87];
+            if version_max == Some(Version::Tls12) && identity.key.choose_scheme(&ml_dsa).is_some() {
+                let why = "has an ML-DSA key, which needs TLS 1.3; remove --tls-max-version";
+                return Err(SetupError(format!("{} {why}", cert.display())));
+            }
+            Ok(identity)
+        };
+        let identity = reloader.add(Reloadable::new(paths, load)?);
         let verifier = match settings.requests_client_certs() {
             true => Some(Arc::new(ClientVerifier { rules: rules(settings, &mut reloader)? })),
             false => None,

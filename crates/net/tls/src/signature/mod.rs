@@ -4,6 +4,8 @@ pub(crate) mod ecdsa;
 pub(crate) mod private_key;
 pub(crate) mod rsa;
 
+use std::sync::LazyLock;
+
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -26,8 +28,19 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 pub fn provider() -> CryptoProvider {
     // For programs that use the crate `client`, whose `main` knows nothing of this.
     entropy::use_kernel();
-    let kx_groups = vec![X25519MLKEM768, SECP384R1, X25519, SECP256R1, SECP256R1MLKEM768, SECP384R1MLKEM1024];
+    static HAS_ML_KEM: LazyLock<bool> = LazyLock::new(|| allows_ml_kem(&std::env::var("GODEBUG").unwrap_or_default()));
+    let kx_groups = if *HAS_ML_KEM {
+        vec![X25519MLKEM768, SECP384R1, X25519, SECP256R1, SECP256R1MLKEM768, SECP384R1MLKEM1024]
+    } else {
+        vec![SECP384R1, X25519, SECP256R1]
+    };
     CryptoProvider { kx_groups, ..default_provider() }
+}
+
+/// Some firewalls stall on a handshake with ML-KEM, whose first message needs two packets. Go's variable `GODEBUG` switches it off
+/// in etcd, so the same setting must keep such a cluster working here. As in Go, the last setting counts.
+fn allows_ml_kem(go_debug: &str) -> bool {
+    go_debug.rsplit(',').find_map(|setting| setting.strip_prefix("tlsmlkem=")) != Some("0")
 }
 
 /// All supported signature algorithms of certificates.

@@ -17,7 +17,8 @@ file. [etcdctl.md](etcdctl.md) and [etcdutl.md](etcdutl.md) have the flags of th
 **Variables.** The server removes quotes around the value of a variable, unless it is a password. If a member already has its data in a
 directory with such quotes in its name, it keeps using that directory.
 
-One variable has no flag: `GOMAXPROCS` sets the number of threads that serve clients. The default is one thread for each CPU.
+Two variables have no flag. `GOMAXPROCS` sets the number of threads that serve clients. The default is one thread for each CPU.
+`GODEBUG=tlsmlkem=0` switches off the [post-quantum key exchanges](tls.md#algorithms).
 
 **Files.** A configuration file may be UTF-8, or UTF-16 with a byte order mark. The server reads only its first YAML document. Numbers may
 be in quotes, and durations may have a unit, such as `5s`.
