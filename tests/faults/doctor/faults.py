@@ -293,7 +293,11 @@ def archive_directory_is_not_shared(c: DiagnosedCluster) -> None:
 
     share = c.folder / "share"
     share.mkdir()
-    c.start(f"--archive-to={share}/archive", before={3: f"mount -t tmpfs none {share}"})
+    # The fault exists from the beginning, so `start` must not expect a healthy cluster.
+    for member in (1, 2, 3):
+        c.launch(member, f"--archive-to={share}/archive", before=f"mount -t tmpfs none {share}" if member == 3 else "")
+    c.await_ready()
+    c.move_leader(1)
     c.expect("archive-failing", "don't share the archive", secs=75)
     for member in (1, 2, 3):
         eventually(f"m{member} knows it", partial(has_failing_status, member))
