@@ -51,8 +51,8 @@ class Production:
         known = _known_flags(program)
         is_quorate = "--autopilot" in known
         unwanted = tuple(beginning for part in self.left_out for beginning in part.value)
-        wanted = [flag for flag in self._flags if not flag.startswith(unwanted)]
-        return [f"{flag}={self._flags[flag]}" for flag in wanted if is_quorate or flag in known]
+        names = {flag: flag if is_quorate else _name_in_etcd(flag, known) for flag in self._flags if not flag.startswith(unwanted)}
+        return [f"{name}={self._flags[flag]}" for flag, name in names.items() if name]
 
     def tls_flags(self) -> list[str]:
         """The flags with which etcdctl, etcdutl and curl connect as the user root."""
@@ -90,6 +90,12 @@ def _read_flags(directory: Path) -> Iterator[tuple[str, str]]:
         prefix = "peer-" if section == "peer-transport-security" else ""
         text = json.loads(value) if value.startswith('"') else value
         yield f"--{prefix}{key}", str(directory / text) if key.endswith("-file") else text
+
+
+def _name_in_etcd(flag: str, known: set[str]) -> str | None:
+    """Older releases of etcd have some flags only as experimental ones."""
+    experimental = flag.replace("--", "--experimental-", 1)
+    return next((name for name in (flag, experimental) if name in known), None)
 
 
 @functools.cache
