@@ -42,12 +42,14 @@ impl<'a> Cluster<'a> {
         let newest = cluster.reporting().filter(|facts| facts.leader != 0).max_by_key(|facts| facts.term);
         // Followers still name a leader for an election timeout after it has stopped.
         let has_ended = |id: &u64| !cluster.is_running(*id) && cluster.links_to(*id).next().is_some();
-        // A leader keeps working over its open connections, even if new ones fail because of a certificate.
-        let is_only_refused = |id: &u64| {
+        // A leader keeps working over its open connections, even if TLS handshakes fail because of a certificate or their size.
+        let fails_only_handshakes = |id: &u64| {
             let mut open = cluster.links_to(*id).filter(|(_, link)| link.has_old_connection);
-            open.any(|(_, link)| matches!(link.cause(), Cause::OwnCertificate | Cause::OtherCertificate))
+            open.any(|(_, link)| {
+                link.drops_large_packets || matches!(link.cause(), Cause::OwnCertificate | Cause::OtherCertificate)
+            })
         };
-        cluster.leader = newest.map(|facts| facts.leader).filter(|id| !has_ended(id) || is_only_refused(id));
+        cluster.leader = newest.map(|facts| facts.leader).filter(|id| !has_ended(id) || fails_only_handshakes(id));
         cluster
     }
 

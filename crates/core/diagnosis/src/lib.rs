@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 
 use cluster::Cluster;
 pub use finding::shell_word;
+pub use network::handshake_advice;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ClusterFacts, Diagnosis, Finding, MemberReadiness};
 use serde_json::{Value, json};

@@ -6,6 +6,7 @@ use proto::quoratepb::Finding;
 use crate::certificates::refusals;
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, warning};
+use crate::network::handshake_advice;
 use crate::space;
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
@@ -33,15 +34,22 @@ fn no_leader(cluster: &Cluster<'_>) -> Finding {
         "Enough members run, so an election should end within seconds. If it doesn't, fix the network between their peer \
          URLs, and look for a disk that hangs."
     };
-    finding.because(format!("Voting members that {verb}: {up} of {voters}. A leader needs {majority}.")).remedy(remedy)
+    let runs_enough = !has_lost_one && up >= majority;
+    let advice =
+        if runs_enough { handshake_advice(cluster.members.iter().flat_map(|member| &member.peer_urls)) } else { "" };
+    finding
+        .because(format!("Voting members that {verb}: {up} of {voters}. A leader needs {majority}."))
+        .remedy(format!("{remedy}{advice}"))
 }
 
 fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
     let (id, name) = (member.id, cluster.name(member.id));
     // A member that has refused or presented a certificate is evidently running.
     let has_refusal = refusals(cluster).iter().any(|refusal| [refusal.owner, refusal.refuser].contains(&id));
+    // So is one that responds to small packets.
+    let loses_large_packets = cluster.links_to(id).any(|(_, link)| link.drops_large_packets);
     if !cluster.is_running(id) {
-        return (!has_refusal).then(|| missing(cluster, member));
+        return (!has_refusal && !loses_large_packets).then(|| missing(cluster, member));
     }
     // The findings about its data say why it is cut off or behind.
     if cluster.has_lost_directory(id) || cluster.integrity_of(id).is_some_and(|facts| facts.stalled) {
@@ -62,7 +70,11 @@ fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
             .remedy(if has_refusal {
                 "See the finding about the peer certificate.".to_owned()
             } else {
-                format!("Open the way between its peer URL {} and the others, in both directions.", urls(member))
+                let advice = handshake_advice(&member.peer_urls);
+                format!(
+                    "Open the way between its peer URL {} and the others, in both directions.{advice}",
+                    urls(member)
+                )
             }),
         );
     }

@@ -22,6 +22,16 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     clocks(cluster, findings);
 }
 
+/// A further sentence for the remedy if one of these URLs has TLS, and otherwise nothing. Only members of Quorate test whether
+/// handshakes fail because of their size, and on a slow link even they can't tell.
+pub fn handshake_advice<'a>(urls: impl IntoIterator<Item = &'a String>) -> &'static str {
+    if urls.into_iter().any(|url| url.starts_with("https:")) {
+        " If connections time out, also check the MTU of the path, because a TLS handshake has large packets."
+    } else {
+        ""
+    }
+}
+
 /// A member that is missing has a finding of its own.
 fn endpoint(cluster: &Cluster<'_>, failed: &FailedEndpoint) -> Option<Finding> {
     let FailedEndpoint { endpoint, error, .. } = failed;
@@ -31,7 +41,10 @@ fn endpoint(cluster: &Cluster<'_>, failed: &FailedEndpoint) -> Option<Finding> {
         warning("endpoint-unreachable", format!("The endpoint {} does not answer", shown(endpoint.as_bytes())))
             .because(format!("{known}. From here: {}", shown(error.as_bytes())))
             .so("Clients that have only this endpoint fail.")
-            .remedy("Check the address, the firewall and the certificate, and the member's --listen-client-urls.");
+            .remedy(format!(
+                "Check the address, the firewall and the certificate, and the member's --listen-client-urls.{}",
+                handshake_advice([endpoint])
+            ));
     let finding = late_login(failed).unwrap_or(finding);
     owner.is_none_or(|owner| cluster.is_running(owner.id)).then(|| finding.of(owner.map_or(0, |owner| owner.id)))
 }
@@ -49,10 +62,11 @@ fn shared_url(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(finding.remedy("Give each an address of its own in --advertise-client-urls, and restart them one at a time."))
 }
 
-/// A member that is missing or cut off has a finding of its own, and so does a refused certificate.
+/// A member that is missing or cut off has a finding of its own. So do a refused certificate and lost large packets.
 fn broken_links(cluster: &Cluster<'_>, to: u64) -> Option<Finding> {
     let is_broken = |(from, link): &(u64, &LinkFacts)| {
-        link.has_failed() && cluster.is_up(*from) && refusal_of(cluster, *from, link).is_none()
+        let has_known_cause = link.drops_large_packets || refusal_of(cluster, *from, link).is_some();
+        link.has_failed() && cluster.is_up(*from) && !has_known_cause
     };
     let broken: Vec<_> = cluster.links_to(to).filter(is_broken).filter(|_| cluster.is_up(to)).collect();
     let (first, link) = broken.first()?;
@@ -65,7 +79,11 @@ fn broken_links(cluster: &Cluster<'_>, to: u64) -> Option<Finding> {
              {sources}. If not, check what stands between them."
         )
     } else {
-        format!("Check the firewall and DNS at {sources}, and the firewall, the name and the certificate at {name}.")
+        let target = cluster.members.iter().filter(|member| member.id == to);
+        format!(
+            "Check the firewall and DNS at {sources}, and the firewall, the name and the certificate at {name}.{}",
+            handshake_advice(target.flat_map(|member| &member.peer_urls))
+        )
     };
     let finding = warning("link-broken", format!("{sources} cannot connect to {name}"))
         .because(format!("{known}. From {}: {}", cluster.name(*first), shown(link.error.as_bytes())))
@@ -75,13 +93,19 @@ fn broken_links(cluster: &Cluster<'_>, to: u64) -> Option<Finding> {
 }
 
 fn large_packets(cluster: &Cluster<'_>) -> Option<Finding> {
-    let dropping = cluster.links().filter(|(_, link)| link.drops_large_packets);
+    let dropping = || cluster.links().filter(|(_, link)| link.drops_large_packets);
+    let fails_handshakes = dropping().any(|(_, link)| link.has_failed());
+    let consequence = if fails_handshakes {
+        "TLS handshakes fail, so only connections that are open already work. One large value can end them, and stop all writes."
+    } else {
+        "Heartbeats pass, but one large value can stop all writes, or keep a member behind."
+    };
     let links: Vec<String> =
-        dropping.map(|(from, link)| format!("from {} to {}", cluster.name(from), cluster.name(link.to))).collect();
+        dropping().map(|(from, link)| format!("from {} to {}", cluster.name(from), cluster.name(link.to))).collect();
     (!links.is_empty()).then(|| {
         critical("large-packets", "Large packets are lost between members")
             .because(format!("Small requests get a response, but large ones don't: {}.", links.join(", ")))
-            .so("Heartbeats pass, but one large value can stop all writes, or keep a member behind.")
+            .so(consequence)
             .remedy(
                 "Lower the MTU of these machines to that of the path, such as a tunnel, and let ICMP messages pass. If a \
                  firewall or a proxy stands between them, check its limits on size.",

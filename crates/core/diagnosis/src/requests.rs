@@ -8,6 +8,7 @@ use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};
 use crate::facts::EndpointCheck;
 use crate::finding::{Parts, critical, shown, span, warning};
+use crate::network::handshake_advice;
 
 const FIND_THE_CAUSE: &str = "Fix the causes that other findings name. If there are none, check the disks, the CPU load and \
                               the network of these members and of the leader, and read their logs.";
@@ -85,10 +86,11 @@ fn unusable_url(cluster: &Cluster<'_>, check: &EndpointCheck) -> Option<Finding>
         warning("client-url-unusable", format!("{name} cannot be used at {}", shown(check.endpoint.as_bytes())))
             .because(format!("It runs, and advertises this URL. From here: {}", shown(check.error.as_bytes())))
             .so("Commands with --cluster, and clients that ask for the members, can't use it.")
-            .remedy(
-                "Check its --advertise-client-urls and --listen-client-urls, its certificate, the name and the firewall. If \
+            .remedy(format!(
+                "Check its --advertise-client-urls and --listen-client-urls, its certificate, the name and the firewall.{} If \
                  only this machine is outside the clients' network, run the check from there.",
-            )
+                handshake_advice([&check.endpoint])
+            ))
             .of(check.member_id)
     })
 }

@@ -10,6 +10,7 @@ use super::{diagnose, facts, shell_word};
 
 mod causes;
 mod clients;
+mod handshakes;
 mod setup;
 
 const STRICT: Unchecked<'_> = Unchecked::Refuse("");

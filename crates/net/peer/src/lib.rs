@@ -49,4 +49,5 @@ pub use host::{
 };
 pub use observer::{Observer, Sender};
 pub use transport::{PeerStatus, Transport, TransportTask, VersionsCallback};
+pub use wire::handshake_probe::handshake_loses_large_packets;
 pub use wire::headers::StreamRequest;

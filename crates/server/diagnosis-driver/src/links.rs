@@ -25,6 +25,8 @@ const LARGEST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const TRANSFER_REUSE_FACTOR: u32 = 4;
 /// Older connections prove nothing about the link.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
+/// Follows the error of a request that has got no connection for this reason.
+const LOSSY_HANDSHAKES: &str = ", because the link loses the large packets of the TLS handshake";
 
 /// The recent connections to the other members.
 pub(crate) struct Connections {
@@ -76,14 +78,39 @@ impl Doctor {
         self.peers.client().find(member, self.member.cluster_id(), 2 * self.timeout()).await
     }
 
+    /// Like [`Self::find`], and also whether the link loses the large packets of TLS handshakes. That is tested in the second
+    /// half of the wait, because a working link needs no test, and the member that has asked would not wait longer.
+    async fn find_or_probe_handshakes<'a>(&self, member: &'a Member) -> (Result<&'a str, Unanswered>, bool) {
+        let (dialing, timeout) = (self.member.dialing(), self.timeout());
+        let mut has_lossy_handshakes = false;
+        let probe = async {
+            tokio::time::sleep(timeout).await;
+            let probes = member.peer_urls.iter().map(|url| peer::handshake_loses_large_packets(url, dialing, timeout));
+            has_lossy_handshakes = join_all(Vec::from_iter(probes)).await.contains(&true);
+            std::future::pending().await
+        };
+        let found = tokio::select! {
+            found = self.find(member) => found,
+            never = probe => never,
+        };
+        (found, has_lossy_handshakes)
+    }
+
     pub(crate) async fn link_to(&self, member: &Member, proof: WriteProof) -> LinkFacts {
         let failed = |error: String| LinkFacts { to: member.id, error, ..LinkFacts::default() };
-        let url = match self.find(member).await {
+        let (found, has_lossy_handshakes) = self.find_or_probe_handshakes(member).await;
+        let url = match found {
             Ok(url) => url,
             Err(Unanswered::Request(error @ (RequestError::Unreachable { .. } | RequestError::TimedOut { .. }))) => {
                 let cause = if let RequestError::Unreachable { cause, .. } = error { cause } else { Cause::Unknown };
                 let has_old_connection = self.member.metrics().peers.is_connected(member.id);
-                return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
+                let explanation = if has_lossy_handshakes { LOSSY_HANDSHAKES } else { "" };
+                return LinkFacts {
+                    cause: cause as i32,
+                    has_old_connection,
+                    drops_large_packets: has_lossy_handshakes,
+                    ..failed(format!("{error}{explanation}"))
+                };
             }
             Err(error) => return failed(error.to_string()),
         };

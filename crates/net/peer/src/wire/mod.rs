@@ -1,6 +1,7 @@
 //! Connections, and HTTP/1.1 over them.
 
 mod connection;
+pub(crate) mod handshake_probe;
 pub(crate) mod handshakes;
 pub(crate) mod headers;
 mod http_client;

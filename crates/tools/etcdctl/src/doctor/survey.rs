@@ -153,5 +153,7 @@ fn no_answer(failures: &[(String, NoAnswer)]) -> String {
              has a leader: start the other members, and read its log."
         }
     };
-    format!("no endpoint gives a diagnosis:{lines}{advice}")
+    let silent = failures.iter().filter(|(_, error)| matches!(error, NoAnswer::NoConnection));
+    let handshake_advice = diagnosis::handshake_advice(silent.map(|(endpoint, _)| endpoint)).replacen(' ', "\n", 1);
+    format!("no endpoint gives a diagnosis:{lines}{advice}{handshake_advice}")
 }
