@@ -26,6 +26,7 @@ class Part(Enum):
     USERS = ("--enable-auth", "--root-password-file")
     AUTOPILOT = ("--autopilot",)
     ARCHIVE = ("--archive-",)
+    COMPACTION = ("--auto-compaction-",)
 
 
 class Production:

@@ -13,11 +13,12 @@ from cluster import Finding
 from diagnosed import DiagnosedCluster
 from faults import fault, on_slow_disk, put, with_slow_disk
 from harness import check, encoded, eventually, fetch, output, retry
+from production import Part
 
 
 def is_healthy(c: DiagnosedCluster, member: int, path: str) -> bool:
     try:
-        return bool(fetch(f"{c.servers[member].client}{path}"))
+        return bool(c.servers[member].http.fetch(path.removeprefix("/")))
     except (urllib.error.HTTPError, TimeoutError):
         return False
 
@@ -27,6 +28,14 @@ def drop_large_packets(c: DiagnosedCluster) -> None:
     c.filter(f"from-port={ports} large", f"to-port={ports} large")
 
 
+def with_peer_tls(c: DiagnosedCluster) -> list[str]:
+    """The flags with which the short form has TLS between the members too."""
+    if c.has(Part.PEER_TLS):
+        return []
+    c.peer_scheme = "https"
+    return ["--peer-auto-tls"]
+
+
 def stop_writes(c: DiagnosedCluster) -> None:
     c.attempt(*c.command("put", "large", "v" * 5000))
     check(c.attempt(*c.command("endpoint", "health")).returncode == 1, "`endpoint health` passes although nothing commits")
@@ -34,6 +43,8 @@ def stop_writes(c: DiagnosedCluster) -> None:
 
 @fault
 def large_packets_are_lost(c: DiagnosedCluster) -> None:
+    # Here new connections work. The next scenario has TLS, with which they don't.
+    c.leave_out(Part.PEER_TLS)
     c.start()
     drop_large_packets(c)
     c.expect("large-packets", "from m1 to m2")
@@ -48,6 +59,30 @@ def large_packets_are_lost(c: DiagnosedCluster) -> None:
 
 
 @fault
+def large_packets_of_handshakes_are_lost(c: DiagnosedCluster) -> None:
+    def is_the_only_finding(findings: list[Finding]) -> bool:
+        return [each["kind"] for each in findings if not each["past"]] == ["large-packets"]
+
+    c.start(*with_peer_tls(c))
+    c.servers[2].freeze()
+    c.without_console.add(2)
+    c.expect("member-unreachable", "m2 cannot be reached")
+    check("large-packets" not in [each["kind"] for each in c.doctor(1)], "a frozen member seems to lose large packets")
+    c.servers[2].process.send_signal(signal.SIGCONT)
+    c.without_console.clear()
+    c.expect_nothing()
+    drop_large_packets(c)
+    # No member gets the facts of another, so each console knows only the links of its own member.
+    finding = c.expect("large-packets", "Small requests get a response")
+    check("from m1 to m2" in json.dumps(finding), finding)
+    c.await_all("no link counts as broken", is_the_only_finding, 15 * c.slack, 1)
+    check("large packets" in c.ctl("member", "can-stop", "m2", status=1), "m2 may stop")
+    stop_writes(c)
+    c.expect("large-packets", "Small requests get a response")
+    c.unblock()
+
+
+@fault
 def large_packets_miss_one_member(c: DiagnosedCluster) -> None:
     """Its reads get their index, and then wait for an entry that never arrives."""
     c.filter(tracked=3)
@@ -57,7 +92,7 @@ def large_packets_miss_one_member(c: DiagnosedCluster) -> None:
     from_others = [f"{side}={c.port(3, 1)} large" for side in sides]
     c.filter(*to_leader, *from_others, tracked=3)
     c.ctl("put", "large", "v" * 5000)
-    health = partial(c.attempt, "curl", "-s", "--max-time", "60", f"{c.servers[3].client}/health")
+    health = partial(c.curl, 3, "health", "--max-time", "60")
     eventually("/health answers with a failure", lambda: '"health":"false"' in output(health()))
     c.unblock()
 
@@ -67,6 +102,8 @@ def etcd_commits_nothing(c: DiagnosedCluster) -> None:
     def last_index() -> int:
         return max(each["Status"]["raftIndex"] for each in json.loads(c.ctl("endpoint", "status", "-w", "json")))
 
+    # The writes must fail without a visible cause. With TLS, the members would also lose their connections.
+    c.leave_out(Part.PEER_TLS)
     c.start(programs=c.reference)
     retry("all are ready", lambda: c.ctl("member", "ready", "--allow-unchecked"))
     check("add --allow-unchecked" in c.ctl("member", "can-stop", "m2", status=1), "etcd counts as checked")
@@ -115,6 +152,8 @@ def etcd_has_different_keys_at_one_revision(c: DiagnosedCluster) -> None:
 
 @fault
 def large_packets_are_lost_at_a_client_port(c: DiagnosedCluster) -> None:
+    # The read must be the first large packet. With TLS, the handshake would fail before it.
+    c.leave_out_client_security()
     c.start()
     c.filter(f"to-port={c.port(3)} large")
     c.without_console = {1, 2, 3}
@@ -124,6 +163,8 @@ def large_packets_are_lost_at_a_client_port(c: DiagnosedCluster) -> None:
 
 @fault
 def learner_with_a_hanging_disk_is_not_promoted(c: DiagnosedCluster) -> None:
+    # The autopilot would promote it before its disk hangs.
+    c.leave_out(Part.AUTOPILOT)
     c.start(size=1)
     millis = c.folder / "millis"
     c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}")
@@ -153,7 +194,7 @@ def commit_of_the_database_hangs(c: DiagnosedCluster) -> None:
 @fault
 def client_url_leads_nowhere(c: DiagnosedCluster) -> None:
     c.start()
-    c.restart(2, f"--advertise-client-urls=http://127.0.0.1:{c.port(2, 5)}")
+    c.restart(2, f"--advertise-client-urls={c.client_scheme}://127.0.0.1:{c.port(2, 5)}")
     c.without_console = {1, 2, 3}
     c.expect("client-url-unusable", "m2", in_metric=False)
     c.restart(2)
@@ -266,6 +307,8 @@ def one_sync_takes_seconds(c: DiagnosedCluster) -> None:
 
 @fault
 def certificate_is_renewed_without_its_key(c: DiagnosedCluster) -> None:
+    # The peer certificates are its own.
+    c.leave_out(Part.PEER_TLS)
     own = c.certify("own")
     c.start(f"--peer-cert-file={own}", f"--peer-key-file={c.folder}/own.key", size=1)
     c.certify("own", 2)
@@ -278,6 +321,8 @@ def certificate_is_renewed_without_its_key(c: DiagnosedCluster) -> None:
 
 @fault
 def peer_certificates_are_refused(c: DiagnosedCluster) -> None:
+    # The peer certificates are its own.
+    c.leave_out(Part.PEER_TLS)
     for authority in ("ca", "foreign"):
         c.certify(authority)
     for member in (1, 2, 3):
@@ -318,6 +363,8 @@ def configuration_names_a_certificate_that_the_others_refuse(c: DiagnosedCluster
     def configure(name: str) -> None:
         file.write_text(json.dumps(settings | {"peer-transport-security": files(name)}))
 
+    # A member with a configuration file ignores its flags.
+    c.leave_out(*Part)
     for authority in ("ca", "foreign"):
         c.certify(authority)
     for name, authority in ("old", "ca"), ("renewed", "ca"), ("untrusted", "foreign"):
@@ -367,6 +414,8 @@ def credentials_of_the_archive_vanish(c: DiagnosedCluster) -> None:
 
 @fault
 def configuration_and_log_folder_spoil(c: DiagnosedCluster) -> None:
+    # A member with a configuration file ignores its flags.
+    c.leave_out(*Part)
     logs, file = c.folder / "logs", c.folder / "etcd.yaml"
     logs.mkdir()
     settings: dict[str, object] = {"name": "m1", "data-dir": "m1", "log-outputs": ["stderr", f"{logs}/m1"]}
@@ -409,6 +458,8 @@ def certificate_ends_while_its_successor_waits_for_a_start(c: DiagnosedCluster) 
         tls = {"cert-file": str(c.certify(name, days)), "key-file": f"{c.folder}/{name}.key"}
         file.write_text(json.dumps(settings | {"client-transport-security": tls}))
 
+    # A member with a configuration file ignores its flags.
+    c.leave_out(*Part)
     file = c.folder / "etcd.yaml"
     settings: dict[str, object] = {"name": "m1", "data-dir": "m1"}
     settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
@@ -440,6 +491,7 @@ def etcd_has_stored_an_empty_password(c: DiagnosedCluster) -> None:
     def post(call: str) -> str:
         return fetch(f"{c.servers[1].client}/v3/auth/{call}", {"name": "ann"})
 
+    c.leave_out_client_security()
     c.launch(1, size=1, programs=c.reference).ready()
     post("user/add")
     c.servers[1].stop()
@@ -454,6 +506,7 @@ def etcd_has_stored_an_empty_password(c: DiagnosedCluster) -> None:
 
 @fault
 def password_for_joining_is_stale(c: DiagnosedCluster) -> None:
+    c.leave_out_client_security()
     file = c.folder / "password"
     file.write_text("old\n")
     joining = [f"--join={c.urls(1)}", "--cluster-size=1", "--enable-auth", f"--root-password-file={file}"]
@@ -478,6 +531,8 @@ def clients_get_into_the_peer_port(c: DiagnosedCluster) -> None:
         files = ["--cert-file=root.crt", "--key-file=root.key", "--trusted-ca-file=clients.crt", "--client-cert-auth"]
         c.add(1, c.ours / "etcd", *files, "--peer-cert-file=peer.crt", "--peer-key-file=peer.key", *flags, among=[1]).ready()
 
+    # The certificates and the users are its own.
+    c.leave_out(Part.CLIENT_TLS, Part.PEER_TLS, Part.USERS)
     company = c.certify("company").read_text()
     clients, members = (issue(name, "company").read_text() for name in ("clients", "members"))
     issue("peer", "members")

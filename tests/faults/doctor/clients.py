@@ -1,6 +1,5 @@
 """Faults in which the cluster works, and its clients still don't get their work done."""
 
-import json
 import signal
 import socket
 import ssl
@@ -13,17 +12,19 @@ from pathlib import Path
 from diagnosed import DiagnosedCluster
 from faults import fault, on_slow_disk, put, repeating
 from harness import check, cpu_seconds, encoded, eventually, retry, stat_fields
+from production import Part
 
 
 def run(stack: ExitStack, c: DiagnosedCluster, *words: str) -> None:
-    process = stack.enter_context(subprocess.Popen([c.ours / "etcdctl", f"--endpoints={c.urls(1)}", *words], stdout=subprocess.DEVNULL))
+    command = [f"{c.ours}/etcdctl", f"--endpoints={c.urls(1)}", *c.tls_flags(), *words]
+    process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
     stack.callback(process.kill)
 
 
 def watch_until_cut(c: DiagnosedCluster) -> None:
-    body = json.dumps({"create_request": {"key": encoded("quiet")}})
-    with socket.create_connection(("127.0.0.1", c.port(1))) as connection:
-        connection.sendall(f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+    http = c.servers[1].http
+    with http.connect() as connection:
+        http.send(connection, "v3/watch", {"create_request": {"key": encoded("quiet")}})
         connection.recv(1000)
         # This is the timeout of a load balancer.
         time.sleep(3)
@@ -55,13 +56,14 @@ def lock_is_never_released(c: DiagnosedCluster) -> None:
 @fault
 def most_keys_are_deleted(c: DiagnosedCluster) -> None:
     c.start(size=1)
+    filled = int(c.status(1)["header"]["revision"]) + 10
     for batch in range(10):
         c.call(1, "kv/txn", success=[{"request_put": {"key": encoded(f"/routes/{batch}/{key}")}} for key in range(120)])
     # Members count their keys once a second.
     time.sleep(3)
     c.ctl("del", "--prefix", "/routes/")
-    c.expect("keys-deleted", "after revision 11")
-    check(len(c.ctl("get", "--rev=11", "--prefix", "--keys-only", "/routes/").split()) == 1200, "the advice brings no keys")
+    c.expect("keys-deleted", f"after revision {filled}")
+    check(len(c.ctl("get", f"--rev={filled}", "--prefix", "--keys-only", "/routes/").split()) == 1200, "the advice brings no keys")
 
 
 @fault
@@ -76,7 +78,9 @@ def liveness_probe_keeps_failing(c: DiagnosedCluster) -> None:
 def member_starts_as_a_new_cluster(c: DiagnosedCluster) -> None:
     c.start()
     c.servers[3].wipe()
-    c.add(3, c.ours / "etcd", among=[3]).ready()
+    # A new cluster can't continue the archive of another.
+    with c.without(Part.ARCHIVE):
+        c.add(3, c.ours / "etcd", among=[3]).ready()
     done = eventually("doctor examines both", lambda: c.attempt(*c.command("doctor", at=[1, 2, 3])).stdout)
     check("CRITICAL: There are two clusters at the addresses of one" in done, done)
     c.servers[3].wipe()
@@ -87,6 +91,7 @@ def member_starts_as_a_new_cluster(c: DiagnosedCluster) -> None:
 
 @fault
 def client_certificate_is_refused(c: DiagnosedCluster) -> None:
+    c.leave_out_client_security()
     own = c.certify("own")
     listeners = f"--listen-client-urls={c.urls(1)},https://127.0.0.1:{c.port(1, 5)}"
     c.start(listeners, f"--cert-file={own}", f"--key-file={c.folder}/own.key", f"--trusted-ca-file={own}", size=1)
@@ -152,6 +157,7 @@ def leader_lacks_cpu_time(c: DiagnosedCluster) -> None:
 
 @fault
 def logins_wait_for_the_disk(c: DiagnosedCluster) -> None:
+    c.leave_out_client_security()
     millis = c.folder / "millis"
     c.start(size=1, before={1: on_slow_disk(c)})
     c.ctl_flags = [c.enable_auth(), "--dial-timeout=1s"]

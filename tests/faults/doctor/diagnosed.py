@@ -1,12 +1,16 @@
 """A cluster with consoles, the means to harm it, and the checks of what it then reports."""
 
 import json
+import subprocess
 import time
+import urllib.error
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from cluster import Cluster, Finding, Server
-from harness import Failed, Word, eventually, fetch, firewall
+from harness import NETWORK_ERRORS, Failed, Word, eventually, fetch, firewall
+from http_client import HttpClient
+from production import Part
 
 EXIT_CODES = {"warning": 1, "critical": 2}
 
@@ -15,6 +19,7 @@ class DiagnosedCluster(Cluster):
     """The members are m1, m2 and so on, with their consoles at port offset 2. After `start`, m1 leads."""
 
     command_timeout = "5s"
+    long_form_uses_production = True
 
     def __init__(self, ours: Path, is_long_form: bool, reference: Path) -> None:
         super().__init__(ours, is_long_form)
@@ -83,7 +88,7 @@ class DiagnosedCluster(Cluster):
 
     def doctor(self, member: int) -> list[Finding]:
         """Unlike `findings`, it keeps the default timeouts, and checks the exit code."""
-        done = self.attempt("etcdctl", f"--endpoints={self.urls(member)}", *self.ctl_flags, "doctor", "-w", "json")
+        done = self.attempt("etcdctl", f"--endpoints={self.urls(member)}", *self.tls_flags(), *self.ctl_flags, "doctor", "-w", "json")
         if not done.stdout:
             raise Failed(f"doctor has no diagnosis: {done.stderr}")
         findings: list[Finding] = json.loads(done.stdout)["findings"]
@@ -92,8 +97,28 @@ class DiagnosedCluster(Cluster):
         return findings
 
     def console(self, member: int) -> list[Finding]:
-        overview = fetch(f"http://127.0.0.1:{self.port(member, 2)}/api/overview", {}, {"X-Quorate-Console": "1"})
-        return list(json.loads(overview)["diagnosis"]["findings"])
+        def overview(token: str) -> str:
+            headers = {"X-Quorate-Console": "1"} | ({"Authorization": token} if token else {})
+            return fetch(f"http://127.0.0.1:{self.port(member, 2)}/api/overview", {}, headers)
+
+        return list(json.loads(self._logged_in_client(member).with_token(overview))["diagnosis"]["findings"])
+
+    def _logged_in_client(self, member: int) -> HttpClient:
+        """A learner refuses logins, but accepts the tokens of a voter."""
+        try:
+            self.servers[member].http.token()
+        except urllib.error.HTTPError as error:
+            if "not supported for learner" not in error.read().decode():
+                raise
+            return self.servers[1].http
+        return self.servers[member].http
+
+    def curl(self, member: int, path: str, *flags: str) -> subprocess.CompletedProcess[str]:
+        return self.attempt("curl", "-s", *self.tls_flags(), *flags, f"{self.servers[member].client}/{path}")
+
+    def leave_out_client_security(self) -> None:
+        """For a scenario with its own client certificates or users. Without root's certificate, every command would need a login."""
+        self.leave_out(Part.CLIENT_TLS, Part.USERS)
 
     def await_all(self, what: str, is_right: Callable[[list[Finding]], bool], secs: float, asked: int) -> list[Finding]:
         """Waits until doctor, at the member `asked`, and then each console give a right report. Returns that of doctor."""
@@ -106,7 +131,7 @@ class DiagnosedCluster(Cluster):
             return [findings]
 
         def wait(source: Callable[[int], list[Finding]], member: int) -> list[Finding]:
-            return eventually(what, lambda: right(source, member), round(deadline - time.monotonic(), 1), (Failed, OSError))[0]
+            return eventually(what, lambda: right(source, member), round(deadline - time.monotonic(), 1), (Failed, *NETWORK_ERRORS))[0]
 
         findings = wait(self.doctor, asked)
         for member in sorted(self.servers.keys() - self.without_console):
@@ -124,7 +149,7 @@ class DiagnosedCluster(Cluster):
         self.figures.append(f"{kind} is named after {time.monotonic() - began:.1f} s")
         if in_metric:
             series = f'quorate_finding{{kind="{kind}"'
-            eventually(f"the metric has {kind}", lambda: series in fetch(f"{self.servers[asked].client}/metrics"), secs * self.slack)
+            eventually(f"the metric has {kind}", lambda: series in self.servers[asked].http.fetch("metrics"), secs * self.slack)
         return next(filter(is_it, findings))
 
     def expect_symptom(self, title: str, asked: int = 1) -> list[Finding]:

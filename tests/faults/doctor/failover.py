@@ -1,8 +1,5 @@
 """Faults of one member or one link that the cluster works around, or of which it tells its clients."""
 
-import json
-import socket
-
 from diagnosed import DiagnosedCluster
 from faults import fault, put, repeating, with_slow_disk
 from harness import check, encoded, eventually
@@ -27,10 +24,9 @@ def leadership_moves_around_a_broken_link(c: DiagnosedCluster) -> None:
 @fault
 def watch_that_requires_a_leader_leaves_a_hanging_disk(c: DiagnosedCluster) -> None:
     millis = with_slow_disk(c)
-    body = json.dumps({"create_request": {"key": encoded("quiet")}})
-    head = f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nGrpc-Metadata-Hasleader: true\r\nContent-Length: {len(body)}\r\n\r\n"
-    with socket.create_connection(("127.0.0.1", c.port(3)), timeout=120) as connection, connection.makefile() as lines:
-        connection.sendall((head + body).encode())
+    http = c.servers[3].http
+    with http.connect(120) as connection, connection.makefile() as lines:
+        http.send(connection, "v3/watch", {"create_request": {"key": encoded("quiet")}}, {"Grpc-Metadata-Hasleader": "true"})
         check(any("created" in line for line in lines), "there is no watch")
         millis.write_text("1000000")
         with repeating(lambda: put(c), 1):

@@ -17,7 +17,8 @@ from typing import Literal
 
 from cluster import Finding
 from diagnosed import DiagnosedCluster
-from harness import Failed, check, compile_fault_tool, encoded, eventually
+from harness import NETWORK_ERRORS, Failed, check, compile_fault_tool, encoded, eventually
+from production import Part
 
 Fault = Callable[[DiagnosedCluster], None]
 FAULTS: list[Fault] = []
@@ -37,7 +38,7 @@ def repeating(action: Callable[[], object], pause_secs: float = 0.05) -> Iterato
 
     def repeat() -> None:
         while not ended.wait(pause_secs):
-            with suppress(OSError, Failed):
+            with suppress(Failed, *NETWORK_ERRORS):
                 action()
 
     thread = threading.Thread(target=repeat)
@@ -113,6 +114,8 @@ def remove_as_advised(c: DiagnosedCluster, finding: Finding) -> None:
 
 @fault
 def member_lost_for_good(c: DiagnosedCluster) -> None:
+    # The advice alone must promote the learner.
+    c.leave_out(Part.AUTOPILOT)
     c.start()
     c.kill(3)
     shutil.rmtree(c.servers[3].dir)
@@ -141,7 +144,9 @@ def member_added_by_mistake(c: DiagnosedCluster) -> None:
 def member_replaced_by_another_cluster(c: DiagnosedCluster) -> None:
     c.start()
     c.kill(3)
-    c.launch(3, f"--data-dir={c.folder}/other", f"--initial-cluster=m3={c.peer_url(3)}").ready()
+    # A new cluster can't continue the archive of another.
+    with c.without(Part.ARCHIVE):
+        c.launch(3, f"--data-dir={c.folder}/other", f"--initial-cluster=m3={c.peer_url(3)}").ready()
     c.without_console.add(3)
     c.expect("member-unreachable", "another cluster")
     c.restart(3)
@@ -160,6 +165,7 @@ def majority_killed(c: DiagnosedCluster) -> None:
 
 @fault
 def majority_killed_with_users(c: DiagnosedCluster) -> None:
+    c.leave_out_client_security()
     c.start()
     c.ctl_flags = [c.enable_auth()]
     c.without_console = {1, 2, 3}
@@ -218,7 +224,7 @@ class Relay:
         self._listener = socket.create_server(("127.0.0.1", c.port(3, 5)))
         threading.Thread(target=self._accept, args=[c.port(3, 1)], daemon=True).start()
         c.callback(self._listener.close)
-        c.peer_urls[3] = f"http://127.0.0.1:{c.port(3, 5)}"
+        c.peer_urls[3] = f"{c.peer_scheme}://127.0.0.1:{c.port(3, 5)}"
 
     def _accept(self, port: int) -> None:
         while self._listener.fileno() >= 0:
@@ -235,7 +241,8 @@ class Relay:
                 carried += len(data)
                 if self.cuts_long_transfers and carried > 500_000:
                     break
-                if self.large_request == "passes" or b"x" * 1400 not in data:
+                # That request has 12 kB, and arrives in one piece. With TLS, only its size shows.
+                if self.large_request == "passes" or len(data) < 12_000:
                     target.sendall(data)
                 elif self.large_request == "closes the connection":
                     break
@@ -333,7 +340,7 @@ def disk_hangs(c: DiagnosedCluster) -> None:
     check("m3: " in c.ctl("member", "can-stop", "m2", status=1), "an idle disk that hangs counts as ready")
     c.expect("disk-slow", "m3 hangs")
     # Its read waits for an entry that it can't apply, so a probe would time out.
-    readiness = partial(c.attempt, "curl", "-s", f"{c.servers[3].client}/readyz")
+    readiness = partial(c.curl, 3, "readyz")
     eventually("/readyz does not wait for its read", lambda: "linearizable_read failed: entries have waited" in readiness().stdout)
     c.ctl("member", "can-stop", "m3", "--wait=1m")
     findings = [each for each in c.doctor(1) if each["level"] == "critical"]
@@ -390,7 +397,7 @@ def database_nearly_full(c: DiagnosedCluster) -> None:
 
 @fault
 def nobody_compacts(c: DiagnosedCluster) -> None:
-    c.start(QUOTA)
+    c.start(QUOTA, "--auto-compaction-retention=0")
     fill(c, lambda _: "/hot/state", 7)
     c.follow(c.expect("no-compaction", "under /hot/"))
 
@@ -408,6 +415,7 @@ def member_corrupt(c: DiagnosedCluster) -> None:
 
 @fault
 def certificate_ends(c: DiagnosedCluster) -> None:
+    c.leave_out_client_security()
     c.start(f"--cert-file={c.certify('own')}", f"--key-file={c.folder}/own.key")
     c.certify("own", 5)
     c.expect("certificate", "own.crt ends in 4 days")
@@ -416,6 +424,8 @@ def certificate_ends(c: DiagnosedCluster) -> None:
 
 @fault
 def authority_ends(c: DiagnosedCluster) -> None:
+    # The peer certificates are its own.
+    c.leave_out(Part.PEER_TLS)
     own = [f"--peer-cert-file={c.certify('own')}", f"--peer-key-file={c.folder}/own.key"]
     bundle, lasting = c.folder / "bundle.crt", c.certify("lasting").read_text()
     bundle.write_text(lasting)
@@ -494,9 +504,10 @@ def audit_log_unwritable(c: DiagnosedCluster) -> None:
 @fault
 def caller_at_its_limit(c: DiagnosedCluster) -> None:
     c.start()
-    put(c, "/quorate/limits/users/127.0.0.1", '{"writes_per_second": 1, "when_exceeded": "refuse"}')
+    caller = "root" if c.has(Part.USERS) else "127.0.0.1"
+    put(c, f"/quorate/limits/users/{caller}", '{"writes_per_second": 1, "when_exceeded": "refuse"}')
     with repeating(lambda: put(c)):
-        c.follow(c.expect("caller-limited", "127.0.0.1"))
+        c.follow(c.expect("caller-limited", caller))
 
 
 @fault
