@@ -60,6 +60,10 @@ class Production:
         files = {"--cacert": "ca.pem", "--cert": "client.pem", "--key": "client-key.pem"}
         return [word for flag, file in files.items() for word in (flag, str(self._operator / file))]
 
+    def proxy_tls_flags(self) -> list[str]:
+        """The flags with which `etcd grpc-proxy` connects. Like the JSON gateway, it needs a certificate without a user's name."""
+        return [f"--cacert={self._operator / 'ca.pem'}", f"--cert={self._flags['--cert-file']}", f"--key={self._flags['--key-file']}"]
+
     def archive_key(self) -> Path:
         return self._operator / "archive.key"
 

@@ -2,11 +2,13 @@
 
 import gzip
 import socket
+import ssl
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from calls import REQUESTS, V2_PATHS, Call, all_calls
+from login import Login
 
 HABITS = ["never reads", "reads slowly", "never finishes its request", "leaks"]
 ADDRESS = "127.0.0.2"
@@ -29,7 +31,7 @@ def frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
     return struct.pack(">I", len(data))[1:] + struct.pack(">BBI", kind, flags, stream) + data
 
 
-def http2(calls: list[Call], habit: str, is_compressed: bool) -> bytes:
+def http2(calls: list[Call], habit: str, login: Login, is_compressed: bool) -> bytes:
     """A client that never reads keeps the small windows of the protocol. The others leave it to TCP to hold data back."""
     window = struct.pack(">I", 1 << 30)
     wide = frame(4, 0, 0, b"\0\4" + window) + frame(8, 0, 0, window)
@@ -37,6 +39,7 @@ def http2(calls: list[Call], habit: str, is_compressed: bool) -> bytes:
     for stream, call in zip(range(1, 1 << 20, 2), calls):
         head = [(":method", "POST"), (":scheme", "http"), (":path", call.path), (":authority", "etcd")]
         head += [("content-type", "application/grpc")] + [("grpc-encoding", "gzip")] * is_compressed
+        head += [("token", login.token)] if login.token else []
         block = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in head)
         out.append(frame(1, 4, stream, block))
         if habit == "never finishes its request":
@@ -48,34 +51,38 @@ def http2(calls: list[Call], habit: str, is_compressed: bool) -> bytes:
     return b"".join(out)
 
 
-def http1(method: str, path: str, body: bytes, habit: str, media: str = "application/json") -> bytes:
+def login_lines(login: Login, path: str) -> str:
+    return "".join(f"{name}: {value}\r\n" for name, value in login.http_headers(path).items())
+
+
+def http1(method: str, path: str, body: bytes, habit: str, login: Login, media: str = "application/json") -> bytes:
     length = len(body)
     if habit == "never finishes its request":
         method, body, length = "POST", b'{"key": "' + b"A" * SENT_BYTES, ANNOUNCED_BYTES
     head = f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Quorate-Console: 1\r\nContent-Type: {media}\r\n"
-    return f"{head}Content-Length: {length}\r\n\r\n".encode() + body
+    return f"{head}{login_lines(login, path)}Content-Length: {length}\r\n\r\n".encode() + body
 
 
-def websocket(path: str, body: bytes, habit: str) -> bytes:
+def websocket(path: str, body: bytes, habit: str, login: Login) -> bytes:
     length = len(body)
     if habit == "never finishes its request":
         body, length = bytes(SENT_BYTES), ANNOUNCED_BYTES
-    head = f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+    head = f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n{login_lines(login, path)}"
     head += "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
     return head.encode() + struct.pack(">BBQI", 0x81, 0xFF, length, 0) + body
 
 
-def one_round(ports: Ports, habit: str, calls: list[Call]) -> Iterator[tuple[str, int, bytes]]:
+def one_round(ports: Ports, habit: str, login: Login, calls: list[Call]) -> Iterator[tuple[str, int, bytes]]:
     """The connections that make each call through each interface: the interface, the port, and all that is sent."""
-    yield "gRPC", ports.client, http2(calls, habit, False)
-    yield "gzip", ports.client, http2(calls, habit, True)
-    yield "grpc-proxy", ports.proxy, http2(calls, habit, False)
+    yield "gRPC", ports.client, http2(calls, habit, login, False)
+    yield "gzip", ports.client, http2(calls, habit, login, True)
+    yield "grpc-proxy", ports.proxy, http2(calls, habit, login, False)
     for call in (call for call in calls if call.json_path):
-        yield "JSON", ports.client, http1("POST", f"{call.json_path}", call.json, habit)
-        yield "WebSocket", ports.client, websocket(f"{call.json_path}", call.json, habit)
-        yield "console", ports.console, http1("POST", f"{call.json_path}", call.json, habit)
+        yield "JSON", ports.client, http1("POST", f"{call.json_path}", call.json, habit, login)
+        yield "WebSocket", ports.client, websocket(f"{call.json_path}", call.json, habit, login)
+        yield "console", ports.console, http1("POST", f"{call.json_path}", call.json, habit, login)
     for path in V2_PATHS:
-        yield "v2", ports.client, http1("GET", path, b"", habit, "application/x-www-form-urlencoded")
+        yield "v2", ports.client, http1("GET", path, b"", habit, login, "application/x-www-form-urlencoded")
 
 
 @dataclass
@@ -83,6 +90,7 @@ class Connection:
     interface: str
     socket: socket.socket
     unsent: memoryview
+    has_answered: bool = False
 
 
 @dataclass
@@ -91,14 +99,16 @@ class Client:
 
     ports: Ports
     habit: str
+    login: Login
     connections: list[Connection] = field(default_factory=list)
     # The interfaces that have answered.
     answered: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        calls = all_calls()
-        self.next_round = list(one_round(self.ports, self.habit, calls))
-        self.later_rounds = list(one_round(self.ports, self.habit, [call for call in calls if call.name in REQUESTS]))
+        # This call would switch the users off.
+        calls = [call for call in all_calls() if not (self.login.user and call.name == "AuthDisable")]
+        self.next_round = list(one_round(self.ports, self.habit, self.login, calls))
+        self.later_rounds = list(one_round(self.ports, self.habit, self.login, [call for call in calls if call.name in REQUESTS]))
 
     def step(self) -> None:
         for interface, port, data in self.next_round:
@@ -106,6 +116,8 @@ class Client:
             connected.setblocking(False)
             connected.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
             connected.bind((ADDRESS, 0))
+            if self.login.tls and port == self.ports.client:
+                connected = self.login.tls.wrap_socket(connected, server_hostname="127.0.0.1", do_handshake_on_connect=False)
             connected.connect_ex(("127.0.0.1", port))
             self.connections.append(Connection(interface, connected, memoryview(data)))
         self.next_round = self.later_rounds
@@ -119,13 +131,17 @@ class Client:
                 connection.unsent = connection.unsent[connection.socket.send(connection.unsent) :]
             if self.habit in ("reads slowly", "leaks"):
                 data = connection.socket.recv(SLOW_READ_BYTES if self.habit == "reads slowly" else 1 << 16)
+            elif connection.has_answered:
+                # Below TLS, which can't peek.
+                data = socket.socket.recv(connection.socket, 1, socket.MSG_PEEK)
             else:
-                data = connection.socket.recv(1, socket.MSG_PEEK)
-        except BlockingIOError:
+                data = connection.socket.recv(1)
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return True
         except OSError:
             data = b""
         if data:
+            connection.has_answered = True
             self.answered.add(connection.interface)
         else:
             connection.socket.close()

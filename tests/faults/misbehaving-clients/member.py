@@ -9,6 +9,7 @@ from typing import Any
 from calls import BIG
 from cluster import Server
 from harness import Failed, encoded
+from login import Login
 
 MEMORY_BYTES, FILES = 512 << 20, 1024
 
@@ -51,15 +52,19 @@ def own_memory(server: Server) -> int:
 class Proper:
     """Its calls must all succeed. It has an address of its own."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, login: Login) -> None:
         self.port = port
+        self.login = login
         self.connection = self.connect()
 
     def connect(self) -> http.client.HTTPConnection:
-        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=60, source_address=("127.0.0.3", 0))
+        source = ("127.0.0.3", 0)
+        if self.login.tls:
+            return http.client.HTTPSConnection("127.0.0.1", self.port, timeout=60, source_address=source, context=self.login.tls)
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=60, source_address=source)
 
     def request(self, method: str, path: str, body: str | None = None) -> bytes:
-        self.connection.request(method, path, body, {"Content-Type": "application/x-www-form-urlencoded"})
+        self.connection.request(method, path, body, {"Content-Type": "application/x-www-form-urlencoded"} | self.login.http_headers(path))
         response = self.connection.getresponse()
         text = response.read()
         if response.status >= 300:
@@ -75,7 +80,8 @@ class Proper:
 
     def begin(self) -> None:
         self.lease, self.watching = self.call("lease/grant", TTL=600)["ID"], self.connect()
-        self.watching.request("POST", "/v3/watch", json.dumps({"create_request": {"key": encoded(b"proper")}}))
+        request = json.dumps({"create_request": {"key": encoded(b"proper")}})
+        self.watching.request("POST", "/v3/watch", request, self.login.http_headers("/v3/watch"))
         self.events = self.watching.getresponse()
         self.events.readline()
 
@@ -85,6 +91,6 @@ class Proper:
         event = json.loads(self.events.readline())["result"]["events"][0]["kv"]["mod_revision"]
         ttl = self.call("lease/keepalive", ID=self.lease)["result"]["TTL"]
         keys = len(self.call("kv/range", key=encoded(BIG), range_end=encoded(b"/big0"), limit=20)["kvs"])
-        Proper(self.port).request("GET", "/health")
+        Proper(self.port, self.login).request("GET", "/health")
         if (event, ttl, keys) != (revision, "600", 20):
             raise Failed(f"a proper client has got the event {event} after {revision}, the TTL {ttl} and {keys} keys")
