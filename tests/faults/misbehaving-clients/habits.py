@@ -105,7 +105,7 @@ class Client:
     answered: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        # This call would switch the users off.
+        # AuthDisable would switch authentication off for the rest of the test.
         calls = [call for call in all_calls() if not (self.login.user and call.name == "AuthDisable")]
         self.next_round = list(one_round(self.ports, self.habit, self.login, calls))
         self.later_rounds = list(one_round(self.ports, self.habit, self.login, [call for call in calls if call.name in REQUESTS]))
@@ -132,7 +132,7 @@ class Client:
             if self.habit in ("reads slowly", "leaks"):
                 data = connection.socket.recv(SLOW_READ_BYTES if self.habit == "reads slowly" else 1 << 16)
             elif connection.has_answered:
-                # Below TLS, which can't peek.
+                # A TLS socket can't peek, so this looks at the TCP socket below it.
                 data = socket.socket.recv(connection.socket, 1, socket.MSG_PEEK)
             else:
                 data = connection.socket.recv(1)
