@@ -18,6 +18,8 @@ ANNOUNCED_BYTES, SENT_BYTES = 1_400_000, 256 << 10
 FRAME_BYTES = 16 << 10
 # Beyond this many connections the client closes its oldest, which the member has dropped long ago.
 CONNECTIONS_MAX = 4000
+# An interface that only refuses the client, for example for its login, has not been tested.
+REFUSAL = b"HTTP/1.1 4"
 
 
 @dataclass
@@ -101,7 +103,7 @@ class Client:
     habit: str
     login: Login
     connections: list[Connection] = field(default_factory=list)
-    # The interfaces that have answered.
+    # The interfaces that have accepted a request.
     answered: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
@@ -135,16 +137,17 @@ class Client:
                 # A TLS socket can't peek, so this looks at the TCP socket below it.
                 data = socket.socket.recv(connection.socket, 1, socket.MSG_PEEK)
             else:
-                data = connection.socket.recv(1)
+                data = connection.socket.recv(len(REFUSAL))
         except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return True
         except OSError:
             data = b""
-        if data:
-            connection.has_answered = True
-            self.answered.add(connection.interface)
-        else:
+        if not data:
             connection.socket.close()
+        elif not connection.has_answered:
+            connection.has_answered = True
+            if not data.startswith(REFUSAL):
+                self.answered.add(connection.interface)
         return bool(data)
 
     def close(self, count: int) -> None:
