@@ -103,7 +103,7 @@ class Client:
     habit: str
     login: Login
     connections: list[Connection] = field(default_factory=list)
-    # The interfaces that have accepted a request.
+    # The interfaces whose first bytes were no REFUSAL. gRPC and WebSocket refuse only later, so any answer of theirs counts.
     answered: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
